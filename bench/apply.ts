@@ -11,7 +11,7 @@
 import { execFileSync } from 'node:child_process';
 import type { Reply } from '../src/resp/reply.js';
 import { stateMachine } from '../src/scripting/state-machine.js';
-import { EntryRun } from '../src/slot/apply/entry-execution.js';
+import { EntryExecution } from '../src/slot/apply/entry-execution.js';
 import { encodeEntry } from '../src/slot/model/log-entry.js';
 import { SlotState } from '../src/slot/state/slot-state.js';
 import { MemoryEngine } from '../src/storage/engine/memory-engine.js';
@@ -107,16 +107,16 @@ class Node {
   apply(commands: readonly Words[]): number {
     const argvs = commands.map((words) => words.map((word) => Buffer.from(String(word))));
     const data = encodeEntry({
-      rules: 1,
+      featureLevel: 1,
       timeMs: 1,
       seedHigh: 1,
       seedLow: this.index,
-      groups: [{ kind: 'lone', commands: argvs }],
+      bodies: [{ kind: 'lone', commands: argvs }],
     });
     const before = process.cpuUsage();
-    const run = new EntryRun<Reply>(this.state, stateMachine, data, ++this.index);
+    const run = new EntryExecution<Reply>(this.state, stateMachine, data, ++this.index);
     // Nothing is on disk here, so it only stops where a turn of the event loop would end.
-    while (run.go() !== undefined);
+    while (run.resume() !== undefined);
     const { user, system } = process.cpuUsage(before);
     const failed = run.replies.flat().find((reply) => reply.kind === 'error');
     if (failed !== undefined) throw new Error(JSON.stringify(failed));
@@ -183,8 +183,8 @@ export async function runApply(args: readonly string[]): Promise<Verdict> {
     const isAlone = redis === undefined || NEWER.has(one.fill);
     const theirs = isAlone ? Number.NaN : ((await onRedis(one, redis, client!)) * 1000) / elements;
     if (isSet) set = ours;
-    const figures = [ours, theirs, ours / theirs, ours / set].map((value) => value.toFixed(2).padStart(8));
-    report.line(`${one.name.padEnd(32)} ${figures.join(' ')}`);
+    const stats = [ours, theirs, ours / theirs, ours / set].map((value) => value.toFixed(2).padStart(8));
+    report.line(`${one.name.padEnd(32)} ${stats.join(' ')}`);
     judge(report, one, { ours, theirs, set });
   }
   client?.close();

@@ -20,7 +20,7 @@ export interface BenchClusterOptions {
   /** Settings of the nodes, by the names that they have in the environment. */
   readonly environment: Readonly<Record<string, string>>;
   /** Kept by the caller. */
-  readonly folder?: string;
+  readonly directory?: string;
 }
 
 const NODES = 3;
@@ -41,7 +41,7 @@ export class BenchCluster {
       args: ['--slots', `${options.slots}`, '--nodes', `${NODES}`],
       environment: { ...options.environment, ...probes.environment },
       readyMsMax: READY_MS_MAX,
-      ...(options.folder === undefined ? {} : { folder: options.folder }),
+      ...(options.directory === undefined ? {} : { directory: options.directory }),
     });
     const one = new BenchCluster(cluster, options.slots, probes);
     await one.learnLeaders();

@@ -83,10 +83,10 @@ async function look(cluster: TalusCluster, at: number, signal: AbortSignal): Pro
     for (const view of VIEWS) {
       const path = view === 'overview' ? `${view}?since=${since}` : view;
       const response = await fetch(`http://127.0.0.1:${cluster.pmPort + 1}/board/api/${path}`, { signal });
-      const answer = (await response.json()) as {
+      const reply = (await response.json()) as {
         readonly chart?: { first: number; p50: readonly number[] };
       };
-      if (answer.chart !== undefined) since = answer.chart.first + answer.chart.p50.length;
+      if (reply.chart !== undefined) since = reply.chart.first + reply.chart.p50.length;
     }
     await sleep(EVERY_MS, undefined, { signal });
   }

@@ -37,9 +37,9 @@ const COMMANDS: Readonly<Record<string, (argv: readonly Buffer[]) => Reply>> = {
 };
 
 const handler: RequestHandler = {
-  execute: (argv, answer) => {
+  execute: (argv, reply) => {
     const run = COMMANDS[argv[0]!.toString('latin1').toUpperCase()];
-    answer(run === undefined ? error('ERR unknown command') : run(argv));
+    reply(run === undefined ? error('ERR unknown command') : run(argv));
     return 'go';
   },
   closed: () => {},

@@ -6,16 +6,21 @@
  */
 import { readFileSync } from 'node:fs';
 import { FEATURE_LEVEL } from '../src/cluster/features.js';
-import { gate, isRead } from '../src/commands/core/command-table.js';
-import { encodeReply, encodeSteps, replyBytes, STEP_BYTES } from '../src/resp/encoder.js';
+import { isRead, resolveCommand } from '../src/commands/core/command-table.js';
+import {
+  encodeIncrementally,
+  encodeReply,
+  estimateReplyBytes,
+  INCREMENT_BYTES,
+} from '../src/resp/encoder.js';
 import { RequestParser } from '../src/resp/parser.js';
 import type { Reply } from '../src/resp/reply.js';
 import { ReplyWriter } from '../src/resp/writer.js';
 import { type Random, seededRandom } from '../src/runtime/random.js';
 import { stateMachine } from '../src/scripting/state-machine.js';
-import { EntryRun } from '../src/slot/apply/entry-execution.js';
+import { EntryExecution } from '../src/slot/apply/entry-execution.js';
 import { encodeEntry } from '../src/slot/model/log-entry.js';
-import { RangeCache } from '../src/slot/state/scan/scan-index-loader.js';
+import { LoadProgress } from '../src/slot/state/scan/scan-index-loader.js';
 import { SlotState } from '../src/slot/state/slot-state.js';
 import { ReadView } from '../src/slot/state/view.js';
 import { MemoryEngine } from '../src/storage/engine/memory-engine.js';
@@ -43,29 +48,29 @@ export class NodeSide implements Side {
   private index = 0;
   private readonly state = new SlotState(new MemoryEngine(), () => 1, 1, undefined);
   /** There are no peers that would have to know of a long read first. */
-  private readonly ranges = new RangeCache(Number.POSITIVE_INFINITY);
+  private readonly ranges = new LoadProgress(Number.POSITIVE_INFINITY);
   private readonly parser = new RequestParser();
   /** One for all connections, as in a node. */
   private readonly writer = new ReplyWriter();
 
   async do(commands: Iterable<Words>): Promise<void> {
-    for (const words of commands) this.answer(requestOf(words));
+    for (const words of commands) this.reply(requestOf(words));
   }
 
   async measure(commands: readonly Words[]): Promise<number> {
     const requests = Buffer.concat(commands.map((words) => requestOf(words)));
     const before = process.cpuUsage();
-    this.answer(requests);
+    this.reply(requests);
     const { user, system } = process.cpuUsage(before);
     return user + system;
   }
 
-  private answer(requests: Buffer): void {
+  private reply(requests: Buffer): void {
     this.parser.feed(requests);
     let writes: (readonly Buffer[])[] = [];
     for (let argv = this.parser.next(); argv !== undefined; argv = this.parser.next()) {
-      const request = gate(argv);
-      if (request.kind === 'request' && isRead(request.row)) this.read(argv);
+      const request = resolveCommand(argv);
+      if (request.kind === 'request' && isRead(request.spec)) this.read(argv);
       else if (writes.push(argv) === ENTRY_COMMANDS) {
         this.write(writes);
         writes = [];
@@ -75,11 +80,11 @@ export class NodeSide implements Side {
   }
 
   private write(commands: readonly (readonly Buffer[])[]): void {
-    const groups = [{ kind: 'lone' as const, commands }];
-    const entry = { rules: FEATURE_LEVEL, timeMs: 1, seedHigh: 1, seedLow: this.index, groups };
-    const run = new EntryRun<Reply>(this.state, stateMachine, encodeEntry(entry), ++this.index);
-    for (let needs = run.go(); needs !== undefined; needs = run.go())
-      if (needs.length > 0) run.ranges.announcedEntries = Number.POSITIVE_INFINITY;
+    const bodies = [{ kind: 'lone' as const, commands }];
+    const entry = { featureLevel: FEATURE_LEVEL, timeMs: 1, seedHigh: 1, seedLow: this.index, bodies };
+    const run = new EntryExecution<Reply>(this.state, stateMachine, encodeEntry(entry), ++this.index);
+    for (let needs = run.resume(); needs !== undefined; needs = run.resume())
+      if (needs.length > 0) run.progress.announcedEntries = Number.POSITIVE_INFINITY;
     for (const reply of run.replies[0]!) this.encode(reply);
   }
 
@@ -89,8 +94,8 @@ export class NodeSide implements Side {
   }
 
   private encode(reply: Reply): void {
-    if (replyBytes(reply) < STEP_BYTES) encodeReply(reply, 2, this.writer);
-    else for (const _ of encodeSteps(reply, 2, this.writer)) this.writer.take();
+    if (estimateReplyBytes(reply) < INCREMENT_BYTES) encodeReply(reply, 2, this.writer);
+    else for (const _ of encodeIncrementally(reply, 2, this.writer)) this.writer.take();
     this.writer.take();
   }
 }

@@ -11,7 +11,7 @@
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { findRow, isRead } from '../src/commands/core/command-table.js';
+import { isRead, lookupCommand } from '../src/commands/core/command-table.js';
 import { parseArgs } from './arguments.js';
 import { type CommandCase, callOf, casesOf, fill, KINDS, type Kind, type Places } from './command-cases.js';
 import { reasonFor } from './command-reasons.js';
@@ -19,7 +19,7 @@ import { NodeSide, RedisSide, type Side, type Words } from './command-sides.js';
 import { sectionOf } from './figures.js';
 import { PeerRedis } from './peer-redis.js';
 import { EXIT, quantile, Report, type Verdict } from './report.js';
-import { loadResults, outFolder, type Results, saveResults } from './results.js';
+import { loadResults, outDirectory, type Results, saveResults } from './results.js';
 
 const SMALL = 10;
 const KEYS = 100;
@@ -52,24 +52,24 @@ const placesOf = (i: number): Places => {
 async function cost(side: Side, patience: Patience, one: CommandCase, size: number): Promise<number> {
   const isLarge = size > SMALL;
   const calls = isLarge && one.isWhole ? 1 : KEYS * CALLS_A_KEY;
-  const row = findRow(one.words.map((word) => Buffer.from(word)));
+  const row = lookupCommand(one.words.map((word) => Buffer.from(word)));
   const changes = row === undefined || !isRead(row);
-  const figures: number[] = [];
+  const stats: number[] = [];
   let spentUs = 0;
-  while (figures.length < patience.rounds || (spentUs < patience.us && figures.length < ROUNDS_MAX)) {
-    const first = figures.length * calls;
+  while (stats.length < patience.rounds || (spentUs < patience.us && stats.length < ROUNDS_MAX)) {
+    const first = stats.length * calls;
     const commands = Array.from({ length: calls }, (_, i) =>
       isLarge
         ? callOf(one, first + i, LARGE(size), i % 2 === 1)
         : callOf(one, first + i, placesOf(i % KEYS), Math.floor(i / KEYS) % 2 === 1),
     );
     if (isLarge) await side.do(besideLarge(one.kind));
-    else if (changes || figures.length === 0) await side.do(smallValues(one.kind));
+    else if (changes || stats.length === 0) await side.do(smallValues(one.kind));
     const tookUs = await side.measure(commands);
     spentUs += tookUs;
-    figures.push(tookUs / calls);
+    stats.push(tookUs / calls);
   }
-  return quantile(figures.slice(-ROUNDS_COUNTED), UNDISTURBED);
+  return quantile(stats.slice(-ROUNDS_COUNTED), UNDISTURBED);
 }
 
 /** What goes with the large value, as it was in the beginning. */
@@ -144,8 +144,8 @@ async function runKind(
     });
   }
   await redis.stop();
-  for (const [call, why] of slowOnes(kind, rows))
-    report.holds(`${call}: ${why ?? 'nobody knows why'}`, why !== undefined);
+  for (const [call, reason] of slowOnes(kind, rows))
+    report.holds(`${call}: ${reason ?? 'nobody knows why'}`, reason !== undefined);
 }
 
 const RESULTS = 'commands-';
@@ -176,7 +176,7 @@ function slowOnes(kind: string, rows: Results['rows']): ReadonlyMap<string, stri
 
 function writePage(): void {
   const sections = KINDS.flatMap((kind) => explained(`${RESULTS}${kind}`) ?? []).map(sectionOf);
-  writeFileSync(join(outFolder(), 'command-costs.md'), sections.join('\n'));
+  writeFileSync(join(outDirectory(), 'command-costs.md'), sections.join('\n'));
 }
 
 /** The results with the reasons of today beside them. */

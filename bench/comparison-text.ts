@@ -4,7 +4,7 @@ import {
   isLowerBound,
   type LoadSpec,
   type Measured,
-  type PeerFigures,
+  type PeerStats,
   serverMicrosOf,
 } from './comparison.js';
 import { quantile } from './report.js';
@@ -22,7 +22,7 @@ export function comparisonLines(comparison: Comparison): string[] {
   return [head, ...comparison.peers.map((peer) => peerLine(peer, ours!)), ''];
 }
 
-function peerLine(peer: PeerFigures, ours: PeerFigures): string {
+function peerLine(peer: PeerStats, ours: PeerStats): string {
   const median = (of: (one: Measured) => number): string => quantile(peer.rounds.map(of), 0.5).toFixed(2);
   const isOurs = peer === ours;
   const words = [
@@ -35,7 +35,7 @@ function peerLine(peer: PeerFigures, ours: PeerFigures): string {
   return words.join('') + warnings(peer);
 }
 
-function warnings(peer: PeerFigures): string {
+function warnings(peer: PeerStats): string {
   const { rounds } = peer;
   const errors = rounds.reduce((sum, round) => sum + round.errors, 0);
   const first = rounds.find(({ firstError }) => firstError !== undefined)?.firstError;

@@ -30,7 +30,7 @@ export interface Measured extends LoadResult {
   readonly serverCpu: number;
 }
 
-export interface PeerFigures {
+export interface PeerStats {
   readonly name: string;
   readonly promise: string;
   readonly rounds: readonly Measured[];
@@ -43,7 +43,7 @@ export interface PeerFigures {
 export interface Comparison {
   readonly load: LoadSpec;
   readonly generator: 'own' | 'redis-benchmark';
-  readonly peers: readonly PeerFigures[];
+  readonly peers: readonly PeerStats[];
 }
 
 const WARM_SECONDS = 1;
@@ -76,7 +76,7 @@ export async function compare(
       results.get(peer)!.push(await measure(peer, plans.get(peer)!, generator));
     }
   }
-  return { load, generator, peers: able.map((peer) => figuresOf(peer, results.get(peer)!)) };
+  return { load, generator, peers: able.map((peer) => statsOf(peer, results.get(peer)!)) };
 }
 
 /** A first load that nobody counts: what is measured is a server that has been at work for a while. */
@@ -132,7 +132,7 @@ async function measure(peer: Peer, plan: LoadPlan, generator: Comparison['genera
   return { ...result, serverCpu };
 }
 
-function figuresOf(peer: Peer, rounds: readonly Measured[]): PeerFigures {
+function statsOf(peer: Peer, rounds: readonly Measured[]): PeerStats {
   const median = (of: (one: Measured) => number): number => quantile(rounds.map(of), 0.5);
   return {
     name: peer.name,
@@ -145,7 +145,7 @@ function figuresOf(peer: Peer, rounds: readonly Measured[]): PeerFigures {
 }
 
 /** Processor time of all of the peer's processes for one command: the median of the rounds. */
-export function serverMicrosOf({ rounds }: Pick<PeerFigures, 'rounds'>): number {
+export function serverMicrosOf({ rounds }: Pick<PeerStats, 'rounds'>): number {
   return quantile(
     rounds.map(({ serverCpu, perSecond }) => (serverCpu * 1e6) / perSecond),
     0.5,
@@ -156,13 +156,13 @@ export function serverMicrosOf({ rounds }: Pick<PeerFigures, 'rounds'>): number 
 const BUSY_CORES = 0.9;
 
 /** In one round or more the generator may have been the limit: the peer does as much at least. */
-export function isLowerBound({ rounds }: Pick<PeerFigures, 'rounds'>): boolean {
+export function isLowerBound({ rounds }: Pick<PeerStats, 'rounds'>): boolean {
   return rounds.some(({ generatorCpu }) => generatorCpu > BUSY_CORES);
 }
 
 /** How fast the first is in units of the second; NaN where one was not measured. */
 export function ratio({ peers }: Pick<Comparison, 'peers'>, of: string, to: string): Ratio {
-  const find = (name: string): PeerFigures | undefined => peers.find((peer) => peer.name === name);
+  const find = (name: string): PeerStats | undefined => peers.find((peer) => peer.name === name);
   const other = find(to);
   const value = (find(of)?.perSecond ?? Number.NaN) / (other?.perSecond ?? Number.NaN);
   return { value, isUpperBound: other !== undefined && isLowerBound(other) };

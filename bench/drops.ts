@@ -12,7 +12,7 @@ import { fileURLToPath } from 'node:url';
 import { waitUntil } from '../jepsen-style/processes.js';
 import { HURRIED } from '../test/cluster/gap-writer.js';
 import { NamespaceCluster } from '../test/cluster/namespace-cluster.js';
-import { whyNoNamespaces } from '../test/cluster/namespaces.js';
+import { reasonNoNamespaces } from '../test/cluster/namespaces.js';
 import { parseArgs } from './arguments.js';
 import { Gaps } from './gaps.js';
 import { EXIT, Report, type Verdict } from './report.js';
@@ -28,10 +28,10 @@ export async function runDrops(args: readonly string[]): Promise<Verdict> {
     options: { drops: { type: 'string', default: '10' }, inside: { type: 'boolean', default: false } },
   });
   if (values.inside) return measure(Number(values.drops));
-  const why = whyNoNamespaces();
-  if (why === undefined) return again(values.drops);
+  const reason = reasonNoNamespaces();
+  if (reason === undefined) return again(values.drops);
   const report = new Report('drops');
-  report.skipped(`longest gap when packets are dropped: no network namespaces here (${why})`);
+  report.skipped(`longest gap when packets are dropped: no network namespaces here (${reason})`);
   return report.finish();
 }
 

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { packageRoot } from '../src/rpc/grpc/package-root.js';
 import { loadResults, type Results } from './results.js';
 
-const FIGURES = /(<!-- figures: (\S+) -->\n)[\s\S]*?(<!-- end -->)/g;
+const STATS = /(<!-- figures: (\S+) -->\n)[\s\S]*?(<!-- end -->)/g;
 
 /** The soak leaves its picture itself. */
 function pictureOf(name: string): readonly string[] {
@@ -45,9 +45,9 @@ export function sectionOf({ name, machine, takenAt, settings, columns, rows, goa
   ].join('\n');
 }
 
-export function writeFigures(page: string): void {
+export function writeStats(page: string): void {
   const before = readFileSync(page, 'utf8');
-  const after = before.replace(FIGURES, (whole: string, begin: string, name: string, end: string) => {
+  const after = before.replace(STATS, (whole: string, begin: string, name: string, end: string) => {
     const results = loadResults(name);
     process.stdout.write(
       `${name}: ${results === undefined ? 'not measured, left as it is' : results.takenAt}\n`,

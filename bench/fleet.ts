@@ -18,7 +18,7 @@ const SECOND_RELEASE_DEFAULTS: TalusOptions = { slots: 16, nodes: 3, leaders: 's
 export class Fleet {
   readonly talus: TalusServers;
   readonly skipped: string[] = [];
-  private readonly folder = mkdtempSync(join(tmpdir(), 'talus-bench-'));
+  private readonly directory = mkdtempSync(join(tmpdir(), 'talus-bench-'));
   private readonly servers: readonly Servers[];
   /** Servers in process groups of their own outlive a killed bench; Ctrl-C must not leave them. */
   private readonly interrupted = (): void => void this.stop().finally(() => process.exit(1));
@@ -29,10 +29,10 @@ export class Fleet {
       this.talus,
       new ReleasedServers('released', undefined, options),
       new ReleasedServers(SECOND_RELEASE, SECOND_RELEASE, SECOND_RELEASE_DEFAULTS),
-      new KvrocksServers(this.folder),
-      new RedisServers(this.folder, 'always'),
-      new RedisServers(this.folder, 'everysec'),
-      new EtcdServers(this.folder),
+      new KvrocksServers(this.directory),
+      new RedisServers(this.directory, 'always'),
+      new RedisServers(this.directory, 'everysec'),
+      new EtcdServers(this.directory),
       new CeilingServer(),
     ];
     process.once('SIGINT', this.interrupted).once('SIGTERM', this.interrupted);
@@ -44,9 +44,9 @@ export class Fleet {
     for (const name of names) {
       try {
         peers.push(await this.peer(name));
-      } catch (why) {
-        if (!(why instanceof NotHere)) throw why;
-        this.skipped.push(`${name}: ${why.message}`);
+      } catch (error) {
+        if (!(error instanceof NotHere)) throw error;
+        this.skipped.push(`${name}: ${error.message}`);
       }
     }
     return peers;
@@ -57,7 +57,7 @@ export class Fleet {
       for (const server of this.servers) await server.stop();
     } finally {
       process.off('SIGINT', this.interrupted).off('SIGTERM', this.interrupted);
-      rmSync(this.folder, { recursive: true, force: true });
+      rmSync(this.directory, { recursive: true, force: true });
     }
   }
 

@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import type { Argv } from '../src/import-export/client/command-encoding.js';
-import type { Client } from '../src/import-export/client/resp-client.js';
+import type { RespClient } from '../src/import-export/client/resp-client.js';
 import type { Reply } from '../src/resp/reply.js';
 
 export interface Idiom {
@@ -12,7 +12,7 @@ export interface Idiom {
   /** What must be there first; not measured. */
   readonly fill?: readonly Argv[];
   /** Resolves when the program has what it asked for; `at` counts the calls. */
-  run(client: Client, at: number, other: Client): Promise<unknown>;
+  run(client: RespClient, at: number, other: RespClient): Promise<unknown>;
 }
 
 /** In the table before all others, so that none runs on an empty one. */
@@ -43,14 +43,14 @@ function pipeline(count: number, isTransaction: boolean): Idiom {
   const commands = [...first!, ...times(count, (at) => ['SET', `cache:${at}`, VALUE]), ...last!];
   return {
     name: `${isTransaction ? 'pipeline(), a transaction' : 'pipeline(transaction=False)'} of ${count} SETs`,
-    run: (client) => client.askAll(commands),
+    run: (client) => client.sendAll(commands),
   };
 }
 
-async function scanAll(client: Client, ...options: Argv): Promise<void> {
+async function scanAll(client: RespClient, ...options: Argv): Promise<void> {
   let cursor = '0';
   do {
-    const reply = await client.ask('SCAN', cursor, ...options);
+    const reply = await client.send('SCAN', cursor, ...options);
     const next: Reply | undefined = reply.kind === 'array' ? reply.items[0] : undefined;
     cursor = next?.kind === 'bulk' ? next.bytes.toString() : '0';
   } while (cursor !== '0');
@@ -62,19 +62,19 @@ const walks: readonly Idiom[] = [
     name: `scan_iter('user:1*', count=1000)`,
     run: (client) => scanAll(client, 'MATCH', 'user:1*', 'COUNT', 1000),
   },
-  { name: "keys('user:12*')", run: (client) => client.ask('KEYS', 'user:12*') },
-  { name: 'randomkey()', run: (client) => client.ask('RANDOMKEY') },
-  { name: 'dbsize()', run: (client) => client.ask('DBSIZE') },
+  { name: "keys('user:12*')", run: (client) => client.send('KEYS', 'user:12*') },
+  { name: 'randomkey()', run: (client) => client.send('RANDOMKEY') },
+  { name: 'dbsize()', run: (client) => client.send('DBSIZE') },
 ];
 
 const many: readonly Idiom[] = [
   {
     name: 'mget of 10000',
-    run: (client) => client.ask('MGET', ...times(USERS, (at) => `user:${at}`)),
+    run: (client) => client.send('MGET', ...times(USERS, (at) => `user:${at}`)),
   },
   {
     name: 'msetnx of 100',
-    run: (client, at) => client.ask('MSETNX', ...times(100, (n) => [`new:${at}:${n}`, VALUE]).flat()),
+    run: (client, at) => client.send('MSETNX', ...times(100, (n) => [`new:${at}:${n}`, VALUE]).flat()),
   },
 ];
 
@@ -84,22 +84,22 @@ const scripts: readonly Idiom[] = [
     fill: [['SCRIPT', 'LOAD', RELEASE]],
     run: async (client, at) => {
       const token = `token-${at}`;
-      await client.ask('SET', 'lock:report', token, 'NX', 'PX', 10_000);
-      await client.ask('EVALSHA', digestOf(RELEASE), 1, 'lock:report', token);
+      await client.send('SET', 'lock:report', token, 'NX', 'PX', 10_000);
+      await client.send('EVALSHA', digestOf(RELEASE), 1, 'lock:report', token);
     },
   },
   {
     name: 'register_script: a rate limit',
     fill: [['SCRIPT', 'LOAD', LIMIT]],
-    run: (client, at) => client.ask('EVALSHA', digestOf(LIMIT), 1, `limit:${at % 100}`, 60),
+    run: (client, at) => client.send('EVALSHA', digestOf(LIMIT), 1, `limit:${at % 100}`, 60),
   },
   {
     name: 'eval of a GET',
-    run: (client, at) => client.ask('EVAL', "return redis.call('GET', KEYS[1])", 1, `user:${at % USERS}`),
+    run: (client, at) => client.send('EVAL', "return redis.call('GET', KEYS[1])", 1, `user:${at % USERS}`),
   },
   {
     name: 'eval of an INCR',
-    run: (client) => client.ask('EVAL', "return redis.call('INCR', KEYS[1])", 1, 'hits'),
+    run: (client) => client.send('EVAL', "return redis.call('INCR', KEYS[1])", 1, 'hits'),
   },
 ];
 
@@ -107,15 +107,15 @@ const transactions: readonly Idiom[] = [
   {
     name: 'transaction(): WATCH, GET, SET',
     run: async (client, at) => {
-      await client.ask('WATCH', 'balance');
-      await client.ask('GET', 'balance');
-      await client.askAll([['MULTI'], ['SET', 'balance', at], ['EXEC']]);
+      await client.send('WATCH', 'balance');
+      await client.send('GET', 'balance');
+      await client.sendAll([['MULTI'], ['SET', 'balance', at], ['EXEC']]);
     },
   },
   {
     name: 'pipeline() of two GETs',
     run: (client, at) =>
-      client.askAll([
+      client.sendAll([
         ['MULTI'],
         ['GET', `user:${at % USERS}`],
         ['GET', `user:${(at + 1) % USERS}`],
@@ -129,17 +129,17 @@ const collections: readonly Idiom[] = [
     name: 'stream: xadd, xreadgroup, xack',
     fill: [['XGROUP', 'CREATE', 'events', 'mailers', '$', 'MKSTREAM']],
     run: async (client, at) => {
-      await client.ask('XADD', 'events', '*', 'user', at, 'what', 'login');
-      const reply = await client.ask(
+      await client.send('XADD', 'events', '*', 'user', at, 'what', 'login');
+      const reply = await client.send(
         ...['XREADGROUP', 'GROUP', 'mailers', 'one', 'COUNT', 10, 'STREAMS', 'events', '>'],
       );
-      await client.ask('XACK', 'events', 'mailers', entryOf(reply));
+      await client.send('XACK', 'events', 'mailers', entryOf(reply));
     },
   },
   {
     name: `sort of ${MEMBERS} numbers`,
     fill: [['RPUSH', 'numbers', ...times(MEMBERS, (at) => (at * SCATTER) % MEMBERS)]],
-    run: (client) => client.ask('SORT', 'numbers'),
+    run: (client) => client.send('SORT', 'numbers'),
   },
   {
     name: `zunionstore of two of ${MEMBERS}`,
@@ -147,25 +147,25 @@ const collections: readonly Idiom[] = [
       ...['ZADD', day],
       ...times(MEMBERS, (at) => [(at * SCATTER) % MEMBERS, `player:${at + (i * MEMBERS) / 2}`]).flat(),
     ]),
-    run: (client) => client.ask('ZUNIONSTORE', 'week', 2, 'monday', 'tuesday'),
+    run: (client) => client.send('ZUNIONSTORE', 'week', 2, 'monday', 'tuesday'),
   },
   {
     name: 'queue: lpush, brpop',
     run: async (client, at) => {
-      await client.ask('LPUSH', 'jobs', at);
-      await client.ask('BRPOP', 'jobs', 5);
+      await client.send('LPUSH', 'jobs', at);
+      await client.send('BRPOP', 'jobs', 5);
     },
   },
   {
     name: 'a job and its answer: both wait in brpop',
     run: (client, at, worker) => {
       const work = async (): Promise<void> => {
-        await worker.ask('BRPOP', 'letters', 5);
-        await worker.ask('LPUSH', 'answers', at);
+        await worker.send('BRPOP', 'letters', 5);
+        await worker.send('LPUSH', 'answers', at);
       };
       const order = async (): Promise<void> => {
-        await client.ask('LPUSH', 'letters', at);
-        await client.ask('BRPOP', 'answers', 5);
+        await client.send('LPUSH', 'letters', at);
+        await client.send('BRPOP', 'answers', 5);
       };
       return Promise.all([work(), order()]);
     },

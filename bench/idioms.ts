@@ -6,7 +6,7 @@
  * calls are compared.
  */
 
-import { Client } from '../src/import-export/client/resp-client.js';
+import { RespClient } from '../src/import-export/client/resp-client.js';
 import { parseAddress } from '../src/import-export/client/server-address.js';
 import type { Reply } from '../src/resp/reply.js';
 import { busiestOf, settledLeaders } from '../test/cluster/leaders.js';
@@ -108,19 +108,19 @@ class Side {
 
   static async open(port: number): Promise<Side> {
     const address = parseAddress(`127.0.0.1:${port}`);
-    const [client, other] = [await Client.open(address), await Client.open(address)];
-    refuseErrors(await client.askAll(usersFill()));
+    const [client, other] = [await RespClient.open(address), await RespClient.open(address)];
+    rejectErrors(await client.sendAll(usersFill()));
     return new Side(client, other);
   }
 
   private constructor(
-    private readonly client: Client,
-    private readonly other: Client,
+    private readonly client: RespClient,
+    private readonly other: RespClient,
   ) {}
 
   /** What a process runs for the first time it compiles: that is not measured. */
   async prepare(idiom: Idiom): Promise<void> {
-    refuseErrors(await this.client.askAll(idiom.fill ?? []));
+    rejectErrors(await this.client.sendAll(idiom.fill ?? []));
     await this.turn(idiom);
   }
 
@@ -132,13 +132,13 @@ class Side {
       const startMs = performance.now();
       const replies = await idiom.run(this.client, this.calls++, this.other);
       took.push(performance.now() - startMs);
-      if (Array.isArray(replies)) refuseErrors(replies);
+      if (Array.isArray(replies)) rejectErrors(replies);
     } while (performance.now() < endMs);
     return took;
   }
 }
 
 /** What was refused took no time that could be compared. */
-function refuseErrors(replies: readonly (Reply | undefined)[]): void {
+function rejectErrors(replies: readonly (Reply | undefined)[]): void {
   for (const reply of replies) if (reply?.kind === 'error') throw new Error(reply.text);
 }

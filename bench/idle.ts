@@ -18,7 +18,7 @@ import { Report, type Verdict } from './report.js';
 const CPU_PERCENT_MAX = 3;
 const RESIDENT_MIB_MAX = 250;
 const LEADERS_MS_MAX = 5000;
-const FIRST_ANSWER_MS_MAX = 100;
+const FIRST_REPLY_MS_MAX = 100;
 /** Of GETs and of SETs, each on a slot that nobody has touched. */
 const FIRST_KEYS = 5;
 const LEADERS_PATIENCE_MS = 60_000;
@@ -94,7 +94,7 @@ class Idle {
       for (let i = 0; i < FIRST_KEYS; i++) times.push(await this.timed(client, words, this.freshKey()));
       const [command] = words;
       this.report.line(`first ${command}s, ${when}: ${times.map((ms) => ms.toFixed(1)).join(', ')} ms`);
-      this.report.goal(`first ${command}, ${when}`, Math.max(...times), FIRST_ANSWER_MS_MAX, 'ms');
+      this.report.goal(`first ${command}, ${when}`, Math.max(...times), FIRST_REPLY_MS_MAX, 'ms');
     }
     client.close();
   }

@@ -99,10 +99,10 @@ class Lines {
         [50, 0.9],
         [200, 0.85],
       ] as const) {
-        const figures = await this.compare(peers, { connections });
+        const stats = await this.compare(peers, { connections });
         this.report.ratioAtLeast(
           `1. SET, ${connections} connections, to Redis + WAIT 1`,
-          ratio(figures, 'talus', 'redis-wait'),
+          ratio(stats, 'talus', 'redis-wait'),
           least,
           1,
         );
@@ -112,17 +112,17 @@ class Lines {
 
   private async besideEtcd(): Promise<void> {
     await this.withFleet('2', ['etcd'], async (peers) => {
-      const figures = await this.compare(peers, { connections: 200 });
-      this.report.ratioAtLeast('2. SET, 200 connections, to etcd', ratio(figures, 'talus', 'etcd'), 4, 4);
+      const stats = await this.compare(peers, { connections: 200 });
+      this.report.ratioAtLeast('2. SET, 200 connections, to etcd', ratio(stats, 'talus', 'etcd'), 4, 4);
     });
   }
 
   private async pipelined(): Promise<void> {
     await this.withFleet('3', ['redis-async'], async (peers) => {
-      const figures = await this.compare(peers, { pipeline: 16 });
+      const stats = await this.compare(peers, { pipeline: 16 });
       this.report.ratioAtLeast(
         '3. SET, 50 x 16 pipelined, to Redis without WAIT',
-        ratio(figures, 'talus', 'redis-async'),
+        ratio(stats, 'talus', 'redis-async'),
         0.5,
         0.5,
       );
@@ -151,13 +151,13 @@ class Lines {
 
   private async async(): Promise<void> {
     await this.withFleet('5', ['talus-async', 'redis-everysec'], async (peers) => {
-      const figures = await this.compare(
+      const stats = await this.compare(
         peers.filter(({ name }) => name !== 'talus'),
         {},
       );
       this.report.ratioAtLeast(
         '5. async SET, 50 connections, to Redis with everysec',
-        ratio(figures, 'talus-async', 'redis-everysec'),
+        ratio(stats, 'talus-async', 'redis-everysec'),
         0.45,
         0.7,
       );
@@ -168,10 +168,10 @@ class Lines {
   private async spread(): Promise<void> {
     const leaders = 'spread';
     await this.withServers([new TalusServers({ ...OUTGROWN, leaders })], async ([talus]) => {
-      const figures = await this.compare([byWay(talus!, 'cluster'), byWay(talus!, 'one')], {
+      const stats = await this.compare([byWay(talus!, 'cluster'), byWay(talus!, 'one')], {
         connections: 200,
       });
-      const value = ratio(figures, 'talus via cluster', 'talus via one');
+      const value = ratio(stats, 'talus via cluster', 'talus via one');
       this.report.ratioAtLeast(
         '6. leaders spread, 200 connections: cluster clients to one node',
         value,
@@ -180,10 +180,10 @@ class Lines {
       );
     });
     await this.withServers([new TalusServers(TALUS)], async ([talus]) => {
-      const figures = await this.compare([byWay(talus!, 'other'), byWay(talus!, 'one')], {
+      const stats = await this.compare([byWay(talus!, 'other'), byWay(talus!, 'one')], {
         connections: 200,
       });
-      const value = ratio(figures, 'talus via other', 'talus via one');
+      const value = ratio(stats, 'talus via other', 'talus via one');
       this.report.ratioAtLeast(
         '6. 200 connections: all forwarded to leader-local',
         value,
@@ -197,17 +197,17 @@ class Lines {
     await this.halfOfPeak();
     const many = { ...TALUS, slots: MANY_SLOTS, readyMsMax: MANY_SLOTS_READY_MS_MAX };
     await this.withServers([new TalusServers(OUTGROWN), new TalusServers(many)], async ([few, lots]) => {
-      const figures = await this.compare([few!, { ...lots!, name: `talus, ${MANY_SLOTS} slots` }], {});
-      const value = ratio(figures, `talus, ${MANY_SLOTS} slots`, 'talus');
+      const stats = await this.compare([few!, { ...lots!, name: `talus, ${MANY_SLOTS} slots` }], {});
+      const value = ratio(stats, `talus, ${MANY_SLOTS} slots`, 'talus');
       this.report.ratioAtLeast(`7. SET, 50 connections: ${MANY_SLOTS} slots to 16`, value, 0.6, 0.6);
     });
   }
 
   private async halfOfPeak(): Promise<void> {
-    const folder = mkdtempSync(join(tmpdir(), 'talus-lag-'));
+    const directory = mkdtempSync(join(tmpdir(), 'talus-lag-'));
     const environment = {
       NODE_OPTIONS: `--import=${AGENT}`,
-      TALUS_PROFILE_DIR: folder,
+      TALUS_PROFILE_DIR: directory,
       TALUS_PROFILE_KINDS: 'lag',
     };
     const servers = new TalusServers({ ...TALUS, environment });
@@ -221,17 +221,17 @@ class Lines {
           for (const name of nodes) signal(servers.cluster.pidOf(name), 'SIGUSR2');
         };
         toggle();
-        const figures = await compare(load, [talus!], 1);
+        const stats = await compare(load, [talus!], 1);
         toggle();
-        this.note(figures);
-        this.report.goal(`7. p99 at half of peak (${rate}/s), open loop`, figures.peers[0]!.p99Ms, 5, 'ms');
+        this.note(stats);
+        this.report.goal(`7. p99 at half of peak (${rate}/s), open loop`, stats.peers[0]!.p99Ms, 5, 'ms');
         for (const name of nodes) {
-          const { lagMs } = await lagOf(join(folder, `${name}-lag.json`));
+          const { lagMs } = await lagOf(join(directory, `${name}-lag.json`));
           this.report.goal(`7. event-loop delay of ${name}, p99.9`, lagMs.p999, 50, 'ms');
         }
       });
     } finally {
-      rmSync(folder, { recursive: true, force: true });
+      rmSync(directory, { recursive: true, force: true });
     }
   }
 
@@ -240,8 +240,8 @@ class Lines {
     const slow = (slowness: Slowness): SlowTalus => new SlowTalus(TALUS, slowness);
     const far = slow({ linkMs: [1, 1, 1], syncMs: 2 });
     await this.withServers([new TalusServers(TALUS), far], async ([near, away]) => {
-      const figures = await this.compare([near!, { ...away!, name: 'talus, slow' }], { connections: 200 });
-      const value = ratio(figures, 'talus, slow', 'talus');
+      const stats = await this.compare([near!, { ...away!, name: 'talus, slow' }], { connections: 200 });
+      const value = ratio(stats, 'talus, slow', 'talus');
       this.report.ratioAtLeast(
         '8. SET, 200 connections: 1 ms a link and 2 ms a sync to loopback',
         value,
@@ -251,10 +251,10 @@ class Lines {
     });
     const [even, lame] = [slow({ linkMs: [0, 0, 0], syncMs: 0 }), slow({ linkMs: [0, 0, 200], syncMs: 0 })];
     await this.withServers([even, lame], async ([near, away]) => {
-      const figures = await this.compare([near!, { ...away!, name: 'talus, one late' }], {
+      const stats = await this.compare([near!, { ...away!, name: 'talus, one late' }], {
         connections: 200,
       });
-      const value = ratio(figures, 'talus, one late', 'talus');
+      const value = ratio(stats, 'talus, one late', 'talus');
       this.report.ratioAtLeast(
         '8. SET, 200 connections: one follower late by 200 ms to none',
         value,
@@ -268,11 +268,11 @@ class Lines {
     const others = { incr: 0.7, hset: 0.7, sadd: 0.7, zadd: 0.7, lpush: 0.7, eval: 0.8 };
     await this.withServers([new TalusServers(TALUS)], async ([talus]) => {
       const asked = ['set', ...Object.keys(others)].map((mix) => ({ ...talus!, name: mix, mix }));
-      const figures = await this.compare(asked, {});
+      const stats = await this.compare(asked, {});
       for (const [mix, least] of Object.entries(others))
         this.report.ratioAtLeast(
           `9. ${mix.toUpperCase()}, 50 connections, to SET`,
-          ratio(figures, mix, 'set'),
+          ratio(stats, mix, 'set'),
           least,
           least,
         );
@@ -283,9 +283,9 @@ class Lines {
     await this.withFleet('10', [SECOND_RELEASE], async (peers) => {
       const sets = await this.compare(peers, {});
       for (const peer of peers) await fill(peer, this.load({}).keys, this.load({}).valueBytes);
-      for (const figures of [sets, await this.compare(peers, { mix: 'get' })]) {
-        const what = `10. ${figures.load.mix.toUpperCase()}, 50 connections, to ${SECOND_RELEASE} with its defaults`;
-        this.report.ratioAtLeast(what, ratio(figures, 'talus', SECOND_RELEASE), 1.4, 1.4);
+      for (const stats of [sets, await this.compare(peers, { mix: 'get' })]) {
+        const what = `10. ${stats.load.mix.toUpperCase()}, 50 connections, to ${SECOND_RELEASE} with its defaults`;
+        this.report.ratioAtLeast(what, ratio(stats, 'talus', SECOND_RELEASE), 1.4, 1.4);
       }
       const [ours, theirs] = sets.peers.map(serverMicrosOf) as [number, number];
       const percent = (100 * ours) / theirs;
@@ -313,14 +313,14 @@ class Lines {
       peers.filter((peer) => !this.warm.has(peer)),
     );
     for (const peer of peers) this.warm.add(peer);
-    const figures = await compare(load, peers, this.options.rounds);
-    this.note(figures);
-    return figures;
+    const stats = await compare(load, peers, this.options.rounds);
+    this.note(stats);
+    return stats;
   }
 
-  private note(figures: Comparison): void {
-    this.comparisons.push(figures);
-    for (const line of comparisonLines(figures)) this.report.line(line);
+  private note(stats: Comparison): void {
+    this.comparisons.push(stats);
+    for (const line of comparisonLines(stats)) this.report.line(line);
   }
 
   /** Talus and the named peers; skipped as a whole when one of them is not here. */
@@ -333,9 +333,9 @@ class Lines {
     try {
       const peers = await fleet.peers(['talus', ...names]);
       if (fleet.skipped.length === 0) await measure(peers);
-      for (const why of fleet.skipped) {
-        this.skipped.push(why);
-        this.report.skipped(`${line}. ${why}`);
+      for (const reason of fleet.skipped) {
+        this.skipped.push(reason);
+        this.report.skipped(`${line}. ${reason}`);
       }
     } finally {
       await fleet.stop();

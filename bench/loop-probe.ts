@@ -12,7 +12,7 @@ import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { PerformanceObserver } from 'node:perf_hooks';
 import { stateMachine } from '../src/scripting/state-machine.js';
-import { EntryRun } from '../src/slot/apply/entry-execution.js';
+import { EntryExecution } from '../src/slot/apply/entry-execution.js';
 import { coreWaitsMs } from './core-waits.js';
 import { Counts, countLateness } from './lateness.js';
 
@@ -60,21 +60,21 @@ function timeHandlers(): void {
     }
   };
   // biome-ignore lint/suspicious/noExplicitAny: the method is wrapped whatever its replies are.
-  const prototype = EntryRun.prototype as EntryRun<any>;
-  const { go } = prototype;
-  prototype.go = function timed() {
+  const prototype = EntryExecution.prototype as EntryExecution<any>;
+  const { resume } = prototype;
+  prototype.resume = function timed() {
     const startMs = performance.now();
     try {
-      return go.call(this);
+      return resume.call(this);
     } finally {
-      const [group] = this.entry.groups;
-      const name = group?.kind === 'step' ? group.step.kind : group?.commands[0]?.[0]?.toString('latin1');
+      const [group] = this.entry.bodies;
+      const name = group?.kind === 'step' ? group.command.kind : group?.commands[0]?.[0]?.toString('latin1');
       note(name?.toUpperCase() ?? 'CLOCK', startMs);
     }
   };
 }
 
-function dump(folder: string): void {
+function dump(directory: string): void {
   const taken: ProbeDump = {
     sequence: ++sequence,
     delays: delays.take(),
@@ -88,20 +88,20 @@ function dump(folder: string): void {
   runs = new Map();
   standstillMs = 0;
   gc = { count: 0, ms: 0, maxMs: 0 };
-  const file = join(folder, `${process.pid}.json`);
+  const file = join(directory, `${process.pid}.json`);
   // Whole or not at all for whoever waits for it.
   writeFileSync(`${file}.new`, JSON.stringify(taken));
   renameSync(`${file}.new`, file);
 }
 
-const folder = process.env.TALUS_PROBE;
-if (folder !== undefined) {
-  mkdirSync(folder, { recursive: true });
+const directory = process.env.TALUS_PROBE;
+if (directory !== undefined) {
+  mkdirSync(directory, { recursive: true });
   timeHandlers();
   new PerformanceObserver((list) => {
     for (const { duration } of list.getEntries()) {
       gc = { count: gc.count + 1, ms: gc.ms + duration, maxMs: Math.max(gc.maxMs, duration) };
     }
   }).observe({ entryTypes: ['gc'] });
-  process.on('SIGUSR2', () => dump(folder));
+  process.on('SIGUSR2', () => dump(directory));
 }

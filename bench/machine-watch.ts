@@ -15,17 +15,17 @@ type Counted = Readonly<Record<string, number>> | undefined;
 
 export class MachineWatch {
   private readonly child: ChildProcess = fork(FILE, { execArgv: [] });
-  private answer: (counts: Counted) => void = () => {};
+  private reply: (counts: Counted) => void = () => {};
 
   constructor() {
-    this.child.on('message', (counts) => this.answer(counts as Counted));
-    this.child.on('exit', () => this.answer(undefined));
+    this.child.on('message', (counts) => this.reply(counts as Counted));
+    this.child.on('exit', () => this.reply(undefined));
   }
 
   /** Counts by whole milliseconds since it was last asked (lateness.ts); undefined where it may not go before others. */
   take(): Promise<Counted> {
     return new Promise((resolve) => {
-      this.answer = resolve;
+      this.reply = resolve;
       // Where it ends meanwhile its end answers.
       if (this.child.connected) this.child.send('take', () => {});
       else resolve(undefined);

@@ -12,7 +12,7 @@ export const OTHERS_PER_SECOND = (1000 / STEP_MS) * A_STEP;
 const KEYS = 10_000;
 const VALUE = 'v'.repeat(200);
 
-export interface OthersFigures {
+export interface OthersStats {
   readonly count: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
@@ -32,7 +32,7 @@ export class Others {
   }
 
   /** Since they were last asked. */
-  take(): OthersFigures {
+  take(): OthersStats {
     const { times } = this;
     this.times = [];
     const [p50Ms, p99Ms, maxMs] = [quantile(times, 0.5), quantile(times, 0.99), quantile(times, 1)];
@@ -61,15 +61,15 @@ export class Others {
     const client = this.clients[number % this.clients.length]!;
     client.send(bytes, dueMs).then(
       (tookMs) => this.times.push(tookMs),
-      (why: unknown) => {
+      (reason: unknown) => {
         // Those whose connection was closed at the end are no failure.
-        if (!this.over) this.failure ??= why;
+        if (!this.over) this.failure ??= reason;
       },
     );
   }
 }
 
-export function othersLine({ p50Ms, p99Ms, maxMs, count, errors }: OthersFigures): string {
+export function othersLine({ p50Ms, p99Ms, maxMs, count, errors }: OthersStats): string {
   const times = `p50 ${p50Ms.toFixed(1)}, p99 ${p99Ms.toFixed(1)}, max ${maxMs.toFixed(1)} ms of ${count}`;
   return errors === '' ? times : `${times}; errors: ${errors}`;
 }

@@ -19,13 +19,13 @@ export interface Run {
   readonly skipped: readonly string[];
 }
 
-const FOLDER = join(packageRoot(), 'bench', 'out');
+const DIRECTORY = join(packageRoot(), 'bench', 'out');
 
 /** Answers the file. */
 export function writeRun(run: Omit<Run, 'at' | 'machine' | 'versions'>): string {
   const at = new Date().toISOString();
-  mkdirSync(FOLDER, { recursive: true });
-  const file = join(FOLDER, `${run.what}-${at.replace(/[:.]/g, '-')}.json`);
+  mkdirSync(DIRECTORY, { recursive: true });
+  const file = join(DIRECTORY, `${run.what}-${at.replace(/[:.]/g, '-')}.json`);
   const whole: Run = { ...run, at, machine: machine(), versions: versions() };
   writeFileSync(file, `${JSON.stringify(whole, undefined, 1)}\n`);
   return file;
@@ -35,7 +35,7 @@ export function writeRun(run: Omit<Run, 'at' | 'machine' | 'versions'>): string 
 export function newestRun(what: string): Run | undefined {
   let names: string[];
   try {
-    names = readdirSync(FOLDER);
+    names = readdirSync(DIRECTORY);
   } catch {
     return undefined;
   }
@@ -44,7 +44,7 @@ export function newestRun(what: string): Run | undefined {
     .filter((name) => name.startsWith(`${what}-`))
     .sort()
     .at(-1);
-  return newest === undefined ? undefined : readRun(join(FOLDER, newest));
+  return newest === undefined ? undefined : readRun(join(DIRECTORY, newest));
 }
 
 export function readRun(file: string): Run {

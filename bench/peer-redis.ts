@@ -9,13 +9,13 @@ import { PipelinedClient } from './pipeline.js';
 export class PeerRedis {
   static async start(): Promise<PeerRedis> {
     const port = await freePorts([0]);
-    const folder = mkdtempSync(join(tmpdir(), 'talus-peer-'));
-    const words = ['--port', `${port}`, '--dir', folder, '--save', ''];
+    const directory = mkdtempSync(join(tmpdir(), 'talus-peer-'));
+    const words = ['--port', `${port}`, '--dir', directory, '--save', ''];
     const child = spawn('redis-server', [...words, '--appendonly', 'yes', '--appendfsync', 'always']);
     // However this process ends, it does not stay.
     process.once('exit', () => {
       child.kill('SIGKILL');
-      rmSync(folder, { recursive: true, force: true });
+      rmSync(directory, { recursive: true, force: true });
     });
     await new Promise<void>((resolve, reject) => {
       let said = '';
@@ -26,12 +26,12 @@ export class PeerRedis {
       child.once('error', reject);
       child.once('close', () => reject(new Error(`redis-server ended: ${said.trim()}`)));
     });
-    return new PeerRedis(port, folder, child);
+    return new PeerRedis(port, directory, child);
   }
 
   private constructor(
     readonly port: number,
-    private readonly folder: string,
+    private readonly directory: string,
     private readonly child: ChildProcess,
   ) {}
 
@@ -47,6 +47,6 @@ export class PeerRedis {
     const gone = new Promise((resolve) => this.child.once('close', resolve));
     this.child.kill('SIGKILL');
     await gone;
-    rmSync(this.folder, { recursive: true, force: true });
+    rmSync(this.directory, { recursive: true, force: true });
   }
 }

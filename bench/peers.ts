@@ -27,7 +27,7 @@ export async function runPeers(args: readonly string[]): Promise<Verdict> {
   try {
     const peers = await fleet.peers(['talus', ...options.peers]);
     for (const { name, promise } of peers) console.log(`  ${name.padEnd(15)} ${promise}`);
-    for (const why of fleet.skipped) console.log(`SKIPPED ${why}`);
+    for (const reason of fleet.skipped) console.log(`SKIPPED ${reason}`);
     console.log('');
     const comparisons = await compareAll(options, peers);
     const file = writeRun({ what: 'peers', options, comparisons, skipped: fleet.skipped });

@@ -8,7 +8,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { packageRoot } from '../src/rpc/grpc/package-root.js';
 import { parseArgs } from './arguments.js';
-import type { Comparison, PeerFigures } from './comparison.js';
+import type { Comparison, PeerStats } from './comparison.js';
 import { loadName } from './comparison-text.js';
 import { newestRun, type Run, readRun } from './out.js';
 
@@ -38,7 +38,7 @@ function tablesOf(run: Run): string {
   const { rounds, seconds } = options as { readonly rounds: number; readonly seconds: number };
   const software = `Talus ${versions.talus}, Redis ${versions.redis}, etcd ${versions.etcd}`;
   const head = `${run.what === 'lines' ? 'The goals' : 'Beside peers'}, ${run.at.slice(0, 10)}: ${run.machine}; ${software}; ${rounds} rounds of ${seconds} s, medians.`;
-  const skipped = run.skipped.map((why) => `Skipped: ${why}.`);
+  const skipped = run.skipped.map((reason) => `Skipped: ${reason}.`);
   return [
     head,
     ...skipped,
@@ -51,7 +51,7 @@ function tablesOf(run: Run): string {
 
 function rowsOf({ generator, load, peers: [ours, ...others] }: Comparison): readonly string[] {
   const name = loadName(load) + (generator === 'own' ? '' : ', by redis-benchmark');
-  const both = (figure: (peer: PeerFigures) => number, peer: PeerFigures | undefined): string =>
+  const both = (figure: (peer: PeerStats) => number, peer: PeerStats | undefined): string =>
     [ours!, ...(peer ? [peer] : [])].map((one) => figure(one).toFixed(1)).join(', ');
   // A load of our own program alone has nothing beside it.
   return (others.length > 0 ? others : [undefined]).map((peer) => {

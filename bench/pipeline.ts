@@ -76,7 +76,7 @@ export class ReplyScanner {
 interface Waiting {
   readonly sinceMs: number;
   readonly done: (tookMs: number) => void;
-  readonly failed: (why: Error) => void;
+  readonly failed: (reason: Error) => void;
 }
 
 export class PipelinedClient {
@@ -96,9 +96,9 @@ export class PipelinedClient {
   }
 
   private constructor(private readonly socket: Socket) {
-    const scanner = new ReplyScanner((error) => this.answered(error));
+    const scanner = new ReplyScanner((error) => this.replied(error));
     socket.on('data', (chunk) => scanner.push(chunk));
-    socket.on('error', (why) => this.end(why));
+    socket.on('error', (reason) => this.end(reason));
     socket.on('close', () => this.end(new Error('the connection was closed')));
   }
 
@@ -137,7 +137,7 @@ export class PipelinedClient {
     this.outgoing = [];
   }
 
-  private answered(error: string): void {
+  private replied(error: string): void {
     const asked = this.waiting[this.first++]!;
     if (this.first >= 1024 || this.first === this.waiting.length) {
       this.waiting.splice(0, this.first);
@@ -152,11 +152,11 @@ export class PipelinedClient {
     this.errors.set(word, (this.errors.get(word) ?? 0) + 1);
   }
 
-  private end(why: Error): void {
+  private end(reason: Error): void {
     if (this.over !== undefined) return;
-    this.over = why;
+    this.over = reason;
     this.socket.destroy();
-    for (const { failed } of this.waiting.splice(0).slice(this.first)) failed(why);
+    for (const { failed } of this.waiting.splice(0).slice(this.first)) failed(reason);
     this.first = 0;
   }
 }

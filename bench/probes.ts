@@ -7,36 +7,36 @@ import { fileURLToPath } from 'node:url';
 import { signal, waitUntil } from '../jepsen-style/processes.js';
 import type { ProbeDump } from './loop-probe.js';
 
-const ANSWER_MS_MAX = 30_000;
+const REPLY_MS_MAX = 30_000;
 
 export class Probes {
-  constructor(private readonly folder: string) {
+  constructor(private readonly directory: string) {
     process.once('exit', () => this.remove());
   }
 
   get environment(): Readonly<Record<string, string>> {
     const module = fileURLToPath(new URL('./loop-probe.js', import.meta.url));
     const given = process.env.NODE_OPTIONS ?? '';
-    return { TALUS_PROBE: this.folder, NODE_OPTIONS: `${given} --import file://${module}`.trim() };
+    return { TALUS_PROBE: this.directory, NODE_OPTIONS: `${given} --import file://${module}`.trim() };
   }
 
   /** What the process has counted since it was last asked. */
   async read(pid: number): Promise<ProbeDump> {
     const before = this.last(pid)?.sequence ?? 0;
     signal(pid, 'SIGUSR2');
-    const isThere = await waitUntil(() => (this.last(pid)?.sequence ?? 0) > before, ANSWER_MS_MAX);
+    const isThere = await waitUntil(() => (this.last(pid)?.sequence ?? 0) > before, REPLY_MS_MAX);
     if (!isThere) throw new Error(`process ${pid} says nothing of its event loop`);
     return this.last(pid)!;
   }
 
   /** When nobody writes any more. */
   remove(): void {
-    rmSync(this.folder, { recursive: true, force: true });
+    rmSync(this.directory, { recursive: true, force: true });
   }
 
   private last(pid: number): ProbeDump | undefined {
     try {
-      return JSON.parse(readFileSync(join(this.folder, `${pid}.json`), 'utf8')) as ProbeDump;
+      return JSON.parse(readFileSync(join(this.directory, `${pid}.json`), 'utf8')) as ProbeDump;
     } catch {
       return undefined;
     }

@@ -56,11 +56,11 @@ interface Options {
 
 export async function runProfile(args: readonly string[]): Promise<Verdict> {
   const options = optionsOf(args);
-  const folder = join(packageRoot(), 'bench', 'out', `profile-${options.load}`);
+  const directory = join(packageRoot(), 'bench', 'out', `profile-${options.load}`);
   // What an earlier run left would be taken for this one's.
-  rmSync(folder, { recursive: true, force: true });
-  mkdirSync(folder, { recursive: true });
-  const environment = { NODE_OPTIONS: `--import=${AGENT}`, TALUS_PROFILE_DIR: folder };
+  rmSync(directory, { recursive: true, force: true });
+  mkdirSync(directory, { recursive: true });
+  const environment = { NODE_OPTIONS: `--import=${AGENT}`, TALUS_PROFILE_DIR: directory };
   const leaders = options.via === 'one' ? 'one' : 'spread';
   const servers = new TalusServers({ slots: options.slots, leaders, environment });
   const report = new Report(`profile-${options.load}`);
@@ -70,11 +70,11 @@ export async function runProfile(args: readonly string[]): Promise<Verdict> {
     if (plan.mix !== 'set') await fill(peer, KEYS, plan.valueBytes);
     await runLoad({ ...plan, seconds: WARM_SECONDS });
     await tellProcessorTime(report, servers, plan);
-    await profileOnce(report, servers, plan, folder);
+    await profileOnce(report, servers, plan, directory);
   } finally {
     await servers.stop();
   }
-  report.line(`raw profiles in ${folder}`);
+  report.line(`raw profiles in ${directory}`);
   return report.finish();
 }
 
@@ -151,7 +151,7 @@ async function profileOnce(
   report: Report,
   servers: TalusServers,
   plan: LoadPlan,
-  folder: string,
+  directory: string,
 ): Promise<void> {
   const nodes = servers.cluster.addresses.map((_, at) => at + 1);
   const before = new Map<number, Sample>();
@@ -165,11 +165,11 @@ async function profileOnce(
   await windowOf(servers, plan, async () => {});
   for (const node of nodes) {
     const counts = rates(before.get(node)!, after.get(node)!);
-    const cpu = await read<CpuWindow>(folder, `node-${node}-cpu`);
-    const heap = await read<HeapWindow>(folder, `node-${node}-heap`);
+    const cpu = await read<CpuWindow>(directory, `node-${node}-cpu`);
+    const heap = await read<HeapWindow>(directory, `node-${node}-heap`);
     tellNode(report, node, cpu, heap, counts, load.perSecond);
-    writeFileSync(join(folder, `node-${node}.cpuprofile`), JSON.stringify(cpu.profile));
-    writeFileSync(join(folder, `node-${node}.heapprofile`), JSON.stringify(heap.profile));
+    writeFileSync(join(directory, `node-${node}.cpuprofile`), JSON.stringify(cpu.profile));
+    writeFileSync(join(directory, `node-${node}.heapprofile`), JSON.stringify(heap.profile));
   }
 }
 
@@ -209,8 +209,8 @@ function rates(before: Sample, after: Sample): Counts {
   return Object.fromEntries(COUNTERS.map((name) => [name, rate(name)])) as Counts;
 }
 
-async function read<T>(folder: string, name: string): Promise<T> {
-  const file = join(folder, `${name}.json`);
+async function read<T>(directory: string, name: string): Promise<T> {
+  const file = join(directory, `${name}.json`);
   if (!(await waitUntil(() => existsSync(file), WRITTEN_MS_MAX, 100)))
     throw new Error(`${file} was not written`);
   return JSON.parse(readFileSync(file, 'utf8')) as T;

@@ -23,7 +23,7 @@ const LAG_METRIC = 'nodejs_eventloop_lag_max_seconds';
 const SLOTS = 16;
 const NODES = [1, 2, 3];
 /** PM lets a leader rest for ten seconds, and looks every second. */
-const RESTING_MS = 15_000;
+const QUIESCED_MS = 15_000;
 
 export async function runQuiet(args: readonly string[]): Promise<Verdict> {
   const { values } = parseArgs({ args: [...args], options: { minutes: { type: 'string', default: '10' } } });
@@ -31,7 +31,7 @@ export async function runQuiet(args: readonly string[]): Promise<Verdict> {
   const cluster = await TalusCluster.start({ args: ['--slots', `${SLOTS}`] });
   try {
     await settledLeaders(cluster.addresses[0]!, SLOTS);
-    const before = await restingTerms(cluster);
+    const before = await quiescedTerms(cluster);
     await Promise.all(NODES.map((node) => cluster.metric(node, LAG_METRIC)));
     const lagsMs = await load(cluster, report, Number(values.minutes) * 60_000);
     const after = await terms(cluster);
@@ -71,9 +71,9 @@ async function load(cluster: TalusCluster, report: Report, forMs: number): Promi
 }
 
 /** PM spreads the leaders once they have led for ten seconds; that is no election that a load has caused. */
-async function restingTerms(cluster: TalusCluster): Promise<number[]> {
+async function quiescedTerms(cluster: TalusCluster): Promise<number[]> {
   for (let before = await terms(cluster); ; ) {
-    await sleep(RESTING_MS);
+    await sleep(QUIESCED_MS);
     const after = await terms(cluster);
     if (after.join() === before.join()) return after;
     before = after;

@@ -18,7 +18,7 @@ export interface Load {
   readonly valueBytes?: number;
 }
 
-export interface LoadFigures {
+export interface LoadStats {
   readonly perSecond: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
@@ -36,10 +36,10 @@ export function benchmarkKey(number: number): string {
 }
 
 export async function requestsPerSecond(load: Load, port: number | string): Promise<number> {
-  return (await figuresOf(load, port)).perSecond;
+  return (await statsOf(load, port)).perSecond;
 }
 
-export async function figuresOf(load: Load, port: number | string): Promise<LoadFigures> {
+export async function statsOf(load: Load, port: number | string): Promise<LoadStats> {
   const args = ['-t', load.command, '-n', load.requests, '-c', load.clients, '-P', load.pipeline];
   const { perSecond, latencyMs } = await run(
     [...args, '-d', load.valueBytes ?? VALUE_BYTES],

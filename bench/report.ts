@@ -29,9 +29,9 @@ export class Report {
   readonly goals: { readonly verdict: Verdict; readonly text: string }[] = [];
 
   constructor(readonly name: string) {
-    const folder = process.env.BENCH_OUT ?? join(packageRoot(), '.out');
-    mkdirSync(folder, { recursive: true });
-    this.file = join(folder, `${name}.txt`);
+    const directory = process.env.BENCH_OUT ?? join(packageRoot(), '.out');
+    mkdirSync(directory, { recursive: true });
+    this.file = join(directory, `${name}.txt`);
     writeFileSync(this.file, '');
     this.line(`${name}: ${machine()}`);
   }
@@ -70,8 +70,8 @@ export class Report {
     this.goals.push({ verdict: isSo ? 'met' : 'missed', text: what });
   }
 
-  skipped(why: string): void {
-    this.goals.push({ verdict: 'skipped', text: why });
+  skipped(reason: string): void {
+    this.goals.push({ verdict: 'skipped', text: reason });
   }
 
   /** Prints the goals and says how they went, all in all. */

@@ -65,11 +65,11 @@ function measureConnection(): void {
     remoteAddress: 'client:1',
     localAddress: 'server:1',
     limits: DEFAULT_CONNECTION_LIMITS,
-    turns: new FairScheduler((run) => void due.push(run)),
+    scheduler: new FairScheduler((run) => void due.push(run)),
   };
   const connection = new Connection(stream, options, () => ({
-    execute: (_argv, answer) => {
-      answer(OK);
+    execute: (_argv, reply) => {
+      reply(OK);
       return 'go';
     },
     closed: () => {},

@@ -23,22 +23,22 @@ export interface Results {
   readonly goals: readonly GoalRow[];
 }
 
-export function outFolder(): string {
-  const folder = process.env.BENCH_OUT ?? join(packageRoot(), 'bench', 'out');
-  mkdirSync(folder, { recursive: true });
-  return folder;
+export function outDirectory(): string {
+  const directory = process.env.BENCH_OUT ?? join(packageRoot(), 'bench', 'out');
+  mkdirSync(directory, { recursive: true });
+  return directory;
 }
 
 export function saveResults(results: Omit<Results, 'machine' | 'takenAt'>): void {
   const takenAt = new Date().toISOString().slice(0, 19);
   const text = JSON.stringify({ machine: machine(), takenAt, ...results }, undefined, 2);
-  writeFileSync(join(outFolder(), `${results.name}.json`), `${text}\n`);
+  writeFileSync(join(outDirectory(), `${results.name}.json`), `${text}\n`);
 }
 
 /** undefined where that measurement left nothing. */
 export function loadResults(name: string): Results | undefined {
   try {
-    return JSON.parse(readFileSync(join(outFolder(), `${name}.json`), 'utf8')) as Results;
+    return JSON.parse(readFileSync(join(outDirectory(), `${name}.json`), 'utf8')) as Results;
   } catch {
     return undefined;
   }

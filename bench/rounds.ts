@@ -3,7 +3,7 @@
  * they cost in rounds through logs, whatever else this machine does meanwhile. Work of a processor takes no time there.
  */
 
-import { nodeConfigSchema, settingsOf } from '../src/node/config/config.js';
+import { nodeConfigSchema, toNodeSettings } from '../src/node/config/config.js';
 import { runWorld } from '../test/sim/simulate.js';
 import { type Scenario, scenarioOf } from '../test/sim/swarm.js';
 import type { World } from '../test/sim/world.js';
@@ -85,7 +85,7 @@ function calmWorld(): Scenario {
   return {
     ...scenarioOf(SEED),
     ...{ machines: NODES, slots: SLOTS, replicas: NODES, balanceLeaders: true },
-    node: settingsOf(nodeConfigSchema.parse({})),
+    node: toNodeSettings(nodeConfigSchema.parse({})),
     network: {
       delayUsMin: DELAY_US.least,
       delayUsMax: DELAY_US.most,
@@ -116,18 +116,18 @@ class Caller {
     at: number,
     private readonly load: UnitLoad,
   ) {
-    const dice = world.dice(1000 + at);
+    const rng = world.rng(1000 + at);
     const connection = world.connect(1 + (at % NODES), {
       reply: (reply) => {
         if (reply.kind === 'error') throw new Error(`${load.name}: ${reply.text}`);
         if (--this.owed > 0) return;
         this.timesMs.push((world.scheduler.nowUs - this.sinceUs) / 1000);
-        this.ask((below) => dice.below(below));
+        this.ask((below) => rng.below(below));
       },
       closed: () => {},
     })!;
     this.send = (bytes) => connection.send(bytes);
-    this.ask((below) => dice.below(below));
+    this.ask((below) => rng.below(below));
   }
 
   private ask(random: (below: number) => number): void {

@@ -33,9 +33,9 @@ const LARGE_EVERY_MS = 20_000;
 const FILLER_CHARACTERS = 1 << 20;
 const FILLER = textOf(FILLER_CHARACTERS);
 
-type Draw = (dice: Dice) => readonly Word[];
+type Draw = (rng: Rng) => readonly Word[];
 
-class Dice {
+class Rng {
   constructor(private readonly random: Random) {}
 
   below(limit: number): number {
@@ -62,43 +62,43 @@ function textOf(characters: number): string {
   return bytes.toString('base64');
 }
 
-const string = (dice: Dice): string => `s:${dice.below(STRINGS)}`;
-const hash = (dice: Dice): string => `h:${dice.below(HASHES)}`;
-const list = (dice: Dice): string => `l:${dice.below(LISTS)}`;
-const set = (dice: Dice): string => `e:${dice.below(SETS)}`;
-const sorted = (dice: Dice): string => `z:${dice.below(SORTED_SETS)}`;
-const field = (dice: Dice): string => `field:${dice.below(FIELDS)}`;
-const element = (dice: Dice): string => `member:${dice.below(SET_MEMBERS)}`;
-const ranked = (dice: Dice): string => `member:${dice.below(SORTED_MEMBERS)}`;
+const string = (rng: Rng): string => `s:${rng.below(STRINGS)}`;
+const hash = (rng: Rng): string => `h:${rng.below(HASHES)}`;
+const list = (rng: Rng): string => `l:${rng.below(LISTS)}`;
+const set = (rng: Rng): string => `e:${rng.below(SETS)}`;
+const sorted = (rng: Rng): string => `z:${rng.below(SORTED_SETS)}`;
+const field = (rng: Rng): string => `field:${rng.below(FIELDS)}`;
+const element = (rng: Rng): string => `member:${rng.below(SET_MEMBERS)}`;
+const ranked = (rng: Rng): string => `member:${rng.below(SORTED_MEMBERS)}`;
 
 /** Each with its share of a hundred. */
 const DRAWS: readonly (readonly [share: number, draw: Draw])[] = [
-  [16, (dice) => ['SET', string(dice), dice.text(STRING_BYTES_MAX)]],
-  [12, (dice) => ['SET', string(dice), dice.text(STRING_BYTES_MAX), 'EX', dice.seconds()]],
-  [14, (dice) => ['GET', string(dice)]],
-  [4, (dice) => ['DEL', string(dice)]],
-  [2, (dice) => ['EXPIRE', string(dice), dice.seconds()]],
-  [8, (dice) => ['HSET', hash(dice), ...dice.some(4, () => [field(dice), dice.text(60)])]],
-  [3, (dice) => ['HDEL', hash(dice), field(dice), field(dice)]],
-  [4, (dice) => ['HMGET', hash(dice), field(dice), field(dice)]],
-  [6, (dice) => ['RPUSH', list(dice), ...dice.some(4, () => [dice.text(100)])]],
-  [5, (dice) => ['LTRIM', list(dice), -LIST_LENGTH, -1]],
-  [3, (dice) => ['LRANGE', list(dice), 100, 109]],
-  [6, (dice) => ['SADD', set(dice), ...dice.some(8, () => [element(dice)])]],
-  [3, (dice) => ['SREM', set(dice), ...dice.some(8, () => [element(dice)])]],
-  [2, (dice) => ['SRANDMEMBER', set(dice), 3]],
-  [6, (dice) => ['ZADD', sorted(dice), ...dice.some(4, () => [dice.below(1_000_000), ranked(dice)])]],
-  [2, (dice) => ['ZREM', sorted(dice), ranked(dice), ranked(dice)]],
-  [2, (dice) => ['ZRANGE', sorted(dice), 100, 109]],
-  [1, (dice) => ['DEL', dice.below(2) === 0 ? hash(dice) : sorted(dice)]],
-  [1, (dice) => ['EXPIRE', dice.below(2) === 0 ? list(dice) : set(dice), dice.seconds()]],
+  [16, (rng) => ['SET', string(rng), rng.text(STRING_BYTES_MAX)]],
+  [12, (rng) => ['SET', string(rng), rng.text(STRING_BYTES_MAX), 'EX', rng.seconds()]],
+  [14, (rng) => ['GET', string(rng)]],
+  [4, (rng) => ['DEL', string(rng)]],
+  [2, (rng) => ['EXPIRE', string(rng), rng.seconds()]],
+  [8, (rng) => ['HSET', hash(rng), ...rng.some(4, () => [field(rng), rng.text(60)])]],
+  [3, (rng) => ['HDEL', hash(rng), field(rng), field(rng)]],
+  [4, (rng) => ['HMGET', hash(rng), field(rng), field(rng)]],
+  [6, (rng) => ['RPUSH', list(rng), ...rng.some(4, () => [rng.text(100)])]],
+  [5, (rng) => ['LTRIM', list(rng), -LIST_LENGTH, -1]],
+  [3, (rng) => ['LRANGE', list(rng), 100, 109]],
+  [6, (rng) => ['SADD', set(rng), ...rng.some(8, () => [element(rng)])]],
+  [3, (rng) => ['SREM', set(rng), ...rng.some(8, () => [element(rng)])]],
+  [2, (rng) => ['SRANDMEMBER', set(rng), 3]],
+  [6, (rng) => ['ZADD', sorted(rng), ...rng.some(4, () => [rng.below(1_000_000), ranked(rng)])]],
+  [2, (rng) => ['ZREM', sorted(rng), ranked(rng), ranked(rng)]],
+  [2, (rng) => ['ZRANGE', sorted(rng), 100, 109]],
+  [1, (rng) => ['DEL', rng.below(2) === 0 ? hash(rng) : sorted(rng)]],
+  [1, (rng) => ['EXPIRE', rng.below(2) === 0 ? list(rng) : set(rng), rng.seconds()]],
 ];
 const SHARES = DRAWS.reduce((sum, [share]) => sum + share, 0);
 
-function draw(dice: Dice): readonly Word[] {
-  let left = dice.below(SHARES);
+function draw(rng: Rng): readonly Word[] {
+  let left = rng.below(SHARES);
   for (const [share, one] of DRAWS) {
-    if (left < share) return one(dice);
+    if (left < share) return one(rng);
     left -= share;
   }
   throw new Error('shares that do not add up');
@@ -117,7 +117,7 @@ export class SoakLoad {
     seed: number,
   ) {
     const drives = clients.flatMap((client, at) =>
-      Array.from({ length: depth }, (_, lane) => this.drive(client, new Dice(seededRandom(seed, at, lane)))),
+      Array.from({ length: depth }, (_, lane) => this.drive(client, new Rng(seededRandom(seed, at, lane)))),
     );
     this.running = Promise.all([...drives, this.driveLarge(clients[0]!)]);
   }
@@ -132,10 +132,10 @@ export class SoakLoad {
     for (const client of this.clients) client.close();
   }
 
-  private async drive(client: PipelinedClient, dice: Dice): Promise<void> {
+  private async drive(client: PipelinedClient, rng: Rng): Promise<void> {
     try {
       while (!this.over) {
-        await client.send(command(...draw(dice)));
+        await client.send(command(...draw(rng)));
         this.done++;
       }
     } catch {
@@ -149,7 +149,7 @@ export class SoakLoad {
       () => ['SET', 'large', 'small'],
       () => ['EXPIRE', 'large', EXPIRES_SECONDS_MIN],
     ];
-    const dice = new Dice(seededRandom(0));
+    const rng = new Rng(seededRandom(0));
     try {
       for (let round = 0; !this.over; round++) {
         const startMs = performance.now();
@@ -159,7 +159,7 @@ export class SoakLoad {
           const some = Array.from({ length: LARGE_A_COMMAND }, (_, i) => `member:${at + i}`);
           await client.send(command('SADD', 'large', ...some));
         }
-        await client.send(command(...ends[round % ends.length]!(dice)));
+        await client.send(command(...ends[round % ends.length]!(rng)));
         const leftMs = LARGE_EVERY_MS - (performance.now() - startMs);
         if (leftMs > 0 && !this.over) await new Promise((resolve) => setTimeout(resolve, leftMs));
       }

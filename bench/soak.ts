@@ -18,7 +18,7 @@ import { parseArgs } from './arguments.js';
 import { PipelinedClient } from './pipeline.js';
 import { type Chart, svgOf } from './plot.js';
 import { Report, type Verdict } from './report.js';
-import { outFolder, saveResults } from './results.js';
+import { outDirectory, saveResults } from './results.js';
 import { SoakLoad } from './soak-load.js';
 import { FLAT_SHARE_MAX, riseOf } from './soak-verdict.js';
 import { residentOf } from './watch.js';
@@ -36,7 +36,7 @@ const SEED = 4711;
 const FULL_MINUTES = 60;
 
 /** What is looked at; `judged` ones must be flat. */
-const FIGURES = [
+const STATS = [
   { name: 'resident', unit: 'MiB', scale: 2 ** 20, judged: true },
   { name: 'own', unit: 'MiB', scale: 2 ** 20, judged: true },
   { name: 'heap', unit: 'MiB', scale: 2 ** 20, judged: true },
@@ -49,7 +49,7 @@ const FIGURES = [
   { name: 'dirty', unit: 'MiB', scale: 2 ** 20, judged: false },
   { name: 'keys', unit: 'keys', scale: 1, judged: false },
 ] as const;
-type Figure = (typeof FIGURES)[number]['name'];
+type Figure = (typeof STATS)[number]['name'];
 
 interface Row {
   readonly atSeconds: number;
@@ -68,8 +68,8 @@ export async function runSoak(args: readonly string[]): Promise<Verdict> {
     },
   });
   const minutes = Number(values.minutes);
-  const { folder } = values;
-  if (folder !== undefined) mkdirSync(folder, { recursive: true });
+  const { folder: directory } = values;
+  if (directory !== undefined) mkdirSync(directory, { recursive: true });
   const cluster = await TalusCluster.start({
     args: ['--slots', `${SLOTS}`],
     environment: {
@@ -77,7 +77,7 @@ export async function runSoak(args: readonly string[]): Promise<Verdict> {
       TALUS_BINLOG_BYTES_MAX: `${BINLOG_BYTES_MAX}`,
       TALUS_LOG_TAIL_BYTES: `${BINLOG_BYTES_MAX / 2}`,
     },
-    ...(folder !== undefined && { folder }),
+    ...(directory !== undefined && { directory }),
   });
   const soak = new Soak(cluster, minutes, Number(values['pool-bytes']));
   for (const name of ['SIGINT', 'SIGTERM'] as const) process.once(name, () => soak.endEarly(name));
@@ -91,7 +91,7 @@ export async function runSoak(args: readonly string[]): Promise<Verdict> {
 class Soak {
   private readonly report = new Report('soak');
   private readonly rows: Row[] = [];
-  private readonly csv = join(outFolder(), 'soak.csv');
+  private readonly csv = join(outDirectory(), 'soak.csv');
   private brokenOffBy: string | undefined;
   private wake: () => void = () => {};
 
@@ -101,13 +101,13 @@ class Soak {
     private readonly poolBytes: number,
   ) {}
 
-  endEarly(why: string): void {
-    this.brokenOffBy = why;
+  endEarly(reason: string): void {
+    this.brokenOffBy = reason;
     this.wake();
   }
 
   async run(): Promise<Verdict> {
-    const columns = NODES.flatMap((node) => FIGURES.map(({ name }) => `node-${node} ${name}`));
+    const columns = NODES.flatMap((node) => STATS.map(({ name }) => `node-${node} ${name}`));
     writeFileSync(this.csv, `${['seconds', 'requests/s', ...columns].join(',')}\n`);
     const ports = NODES.map((node) => this.cluster.respPort(node));
     const clients = await Promise.all(
@@ -149,19 +149,16 @@ class Soak {
 
   private note(row: Row): void {
     this.rows.push(row);
-    const figures = row.nodes.flatMap((node) => FIGURES.map(({ name }) => Math.round(node[name])));
-    appendFileSync(
-      this.csv,
-      `${[row.atSeconds.toFixed(1), row.perSecond.toFixed(0), ...figures].join(',')}\n`,
-    );
+    const stats = row.nodes.flatMap((node) => STATS.map(({ name }) => Math.round(node[name])));
+    appendFileSync(this.csv, `${[row.atSeconds.toFixed(1), row.perSecond.toFixed(0), ...stats].join(',')}\n`);
   }
 
   private async sample(node: number): Promise<Record<Figure, number>> {
     const pid = this.cluster.pidOf(`node-${node}`);
-    const folder = join(this.cluster.dataDir, `node-${node}`);
+    const directory = join(this.cluster.dataDir, `node-${node}`);
     const told = await this.metrics(node);
     const { totalBytes, ownBytes } = residentOf(pid);
-    const engine = bytesBelow(join(folder, 'engine'));
+    const engine = bytesBelow(join(directory, 'engine'));
     return {
       resident: totalBytes,
       own: ownBytes,
@@ -170,7 +167,7 @@ class Soak {
       handles: readdirSync(`/proc/${pid}/fd`).length,
       binlog: told('talus_binlog_bytes'),
       engine,
-      disk: engine + bytesBelow(join(folder, 'binlog')) + bytesBelow(folder),
+      disk: engine + bytesBelow(join(directory, 'binlog')) + bytesBelow(directory),
       pool: told('talus_pool_bytes'),
       dirty: told('talus_dirty_bytes'),
       keys: told('talus_keys'),
@@ -197,15 +194,15 @@ class Soak {
   private draw(): void {
     const minutes = ((this.rows.at(-1)?.atSeconds ?? 0) / 60).toFixed(0);
     const heading = `Soak: ${minutes} minutes, 3 nodes, pools of ${(this.poolBytes / 2 ** 20).toFixed(0)} MiB`;
-    const svg = svgOf(heading, [...FIGURES.map((figure) => this.chart(figure)), this.rates()]);
-    writeFileSync(join(outFolder(), 'soak.svg'), svg);
+    const svg = svgOf(heading, [...STATS.map((figure) => this.chart(figure)), this.rates()]);
+    writeFileSync(join(outDirectory(), 'soak.svg'), svg);
     if (this.brokenOffBy !== undefined || Number(minutes) < FULL_MINUTES - 1) return;
-    const folder = join(packageRoot(), 'docs', 'img');
-    mkdirSync(folder, { recursive: true });
-    writeFileSync(join(folder, 'soak.svg'), svg);
+    const directory = join(packageRoot(), 'docs', 'img');
+    mkdirSync(directory, { recursive: true });
+    writeFileSync(join(directory, 'soak.svg'), svg);
   }
 
-  private chart({ name, unit, scale }: (typeof FIGURES)[number]): Chart {
+  private chart({ name, unit, scale }: (typeof STATS)[number]): Chart {
     const series = NODES.map((node, at) => ({
       name: `node-${node}`,
       points: this.rows.map(({ atSeconds, nodes }) => [atSeconds / 60, nodes[at]![name] / scale] as const),
@@ -224,7 +221,7 @@ class Soak {
     const minutes = (this.rows.at(-1)?.atSeconds ?? 0) / 60;
     report.line(`${load.done} requests in ${minutes.toFixed(1)} minutes; errors: ${load.errors || 'none'}`);
     if (this.brokenOffBy !== undefined) report.line(`broken off by ${this.brokenOffBy}`);
-    const rows = FIGURES.map((figure) => this.judge(figure));
+    const rows = STATS.map((figure) => this.judge(figure));
     report.holds(`${load.lost} connections lost`, load.lost === 0);
     report.holds(`errors: ${load.errors || 'none'}`, load.errors === '');
     saveResults({
@@ -240,7 +237,7 @@ class Soak {
     return report.finish();
   }
 
-  private judge({ name, unit, scale, judged }: (typeof FIGURES)[number]): string[] {
+  private judge({ name, unit, scale, judged }: (typeof STATS)[number]): string[] {
     const cells = NODES.map((node, at) => {
       const samples = this.rows.map(({ atSeconds, nodes }) => ({ atSeconds, value: nodes[at]![name] }));
       const rise = riseOf(samples);
@@ -257,11 +254,11 @@ class Soak {
 }
 
 /** Files that lie in the folder itself, as far as they are still there. */
-function bytesBelow(folder: string): number {
+function bytesBelow(directory: string): number {
   let bytes = 0;
-  for (const name of readdirSync(folder)) {
+  for (const name of readdirSync(directory)) {
     try {
-      const file = statSync(join(folder, name));
+      const file = statSync(join(directory, name));
       if (file.isFile()) bytes += file.size;
     } catch {
       // Gone since it was listed.

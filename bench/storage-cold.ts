@@ -13,7 +13,7 @@ import { isAlive, signal, waitUntil } from '../jepsen-style/processes.js';
 import { BenchCluster } from './bench-cluster.js';
 import { command, errorsOf, type PipelinedClient } from './pipeline.js';
 import { quantileOfCounts } from './probes.js';
-import { benchmarkKey, figuresOf, type Load } from './redis-benchmark.js';
+import { benchmarkKey, type Load, statsOf } from './redis-benchmark.js';
 import { quantile } from './report.js';
 import type { StorageBench } from './storage.js';
 import { mebibytes } from './watch.js';
@@ -57,15 +57,15 @@ async function onGround(bench: StorageBench, measure: (ground: Ground) => Promis
   const keys = Math.round(KEYS * bench.scale);
   const poolBytes = Math.max(POOL_BYTES_MIN, Math.round(POOL_BYTES * bench.scale));
   const requests = Math.max(REQUESTS_MIN, Math.round(REQUESTS * bench.scale));
-  const { folder } = bench;
-  mkdirSync(folder, { recursive: true });
+  const { directory } = bench;
+  mkdirSync(directory, { recursive: true });
   const cluster = await BenchCluster.start({
     slots: SLOTS,
     environment: { TALUS_POOL_BYTES: `${poolBytes}` },
-    folder,
+    directory,
   });
   try {
-    await load(bench, cluster, keys, join(folder, `loaded-${keys}`));
+    await load(bench, cluster, keys, join(directory, `loaded-${keys}`));
     await measure({ cluster, keys, poolBytes, requests });
   } finally {
     await cluster.stop();
@@ -148,7 +148,7 @@ async function measureCold(bench: StorageBench, ground: Ground): Promise<void> {
     await cluster.probeAll();
     await cluster.machine.take();
     cluster.memory.take();
-    const figures = await figuresOf(one.load, cluster.talus.port);
+    const stats = await statsOf(one.load, cluster.talus.port);
     const probes = await cluster.probeAll();
     const stood = await cluster.machine.take();
     const machineMs = quantileOfCounts(stood, 0.999);
@@ -159,15 +159,15 @@ async function measureCold(bench: StorageBench, ground: Ground): Promise<void> {
     const memory = `${mebibytes(peak.totalBytes)} (own ${mebibytes(peak.ownBytes)})`;
     const gcMs = Math.max(...probes.map(({ gcMaxMs }) => gcMaxMs));
     report.line(
-      `${one.name.padEnd(10)} ${figures.perSecond.toFixed(0)}/s, p50 ${figures.p50Ms} p99 ${figures.p99Ms} max ${figures.maxMs} ms; ` +
+      `${one.name.padEnd(10)} ${stats.perSecond.toFixed(0)}/s, p50 ${stats.p50Ms} p99 ${stats.p99Ms} max ${stats.maxMs} ms; ` +
         `event loop p99.9 ${loopMs} max ${worstMs} ms, ` +
         `machine ${machineMs} and ${quantileOfCounts(stood, 1)} ms, longest GC ${gcMs.toFixed(0)} ms; resident ${memory}`,
     );
     rows.push([
       one.name,
-      figures.perSecond.toFixed(0),
-      `${figures.p50Ms}`,
-      `${figures.p99Ms}`,
+      stats.perSecond.toFixed(0),
+      `${stats.p50Ms}`,
+      `${stats.p99Ms}`,
       `${loopMs}`,
       `${machineMs}`,
       mebibytes(peak.totalBytes),
@@ -223,7 +223,7 @@ async function measureRestart(
     const times: number[] = [];
     for (let round = 0; round < RESTARTS; round++) {
       const shape = { clients: CLIENTS, pipeline: 16, requests, keys, valueBytes: VALUE_BYTES };
-      await figuresOf({ name: 'writes before', command: 'set', ...shape }, cluster.talus.port);
+      await statsOf({ name: 'writes before', command: 'set', ...shape }, cluster.talus.port);
       times.push(await restart(cluster, 3, name));
     }
     const binlogBytes = await cluster.talus.metric(3, 'talus_binlog_bytes');

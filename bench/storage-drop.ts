@@ -8,7 +8,7 @@ import { waitUntil } from '../jepsen-style/processes.js';
 import { BenchCluster } from './bench-cluster.js';
 import { untilQuiet } from './cpu.js';
 import { fillSet } from './large-set.js';
-import { OTHERS_PER_SECOND, Others, type OthersFigures, othersLine } from './others.js';
+import { OTHERS_PER_SECOND, Others, type OthersStats, othersLine } from './others.js';
 import { PeerRedis } from './peer-redis.js';
 import { command, type PipelinedClient } from './pipeline.js';
 import { quantileOfCounts } from './probes.js';
@@ -30,9 +30,9 @@ const QUIET_LOOK_MS = 2000;
 const QUIET_MS_MAX = 60_000;
 
 interface Dropped {
-  readonly before: OthersFigures;
-  readonly during: OthersFigures;
-  readonly answeredMs: number;
+  readonly before: OthersStats;
+  readonly during: OthersStats;
+  readonly repliedMs: number;
   readonly goneMs: number;
   readonly loopP999Ms: number | undefined;
 }
@@ -44,14 +44,14 @@ export async function runDrop(bench: StorageBench): Promise<void> {
   const theirs = await ofRedis(members);
   report.line(`others before ${othersLine(ours.before)}; redis ${othersLine(theirs.before)}`);
   report.line(
-    `DEL answered after ${ours.answeredMs.toFixed(1)} ms, pages gone after ${(ours.goneMs / 1000).toFixed(1)} s; redis ${theirs.answeredMs.toFixed(0)} ms`,
+    `DEL answered after ${ours.repliedMs.toFixed(1)} ms, pages gone after ${(ours.goneMs / 1000).toFixed(1)} s; redis ${theirs.repliedMs.toFixed(0)} ms`,
   );
   report.line(`others meanwhile ${othersLine(ours.during)}; redis ${othersLine(theirs.during)}`);
   report.line(`event loop p99.9 meanwhile ${ours.loopP999Ms} ms`);
   report.goal("other clients' p99 until the pages are gone", ours.during.p99Ms, OTHERS_P99_MS_MAX, 'ms');
-  const row = (name: string, { before, during, answeredMs, goneMs }: Dropped): string[] => [
+  const row = (name: string, { before, during, repliedMs, goneMs }: Dropped): string[] => [
     name,
-    answeredMs.toFixed(1),
+    repliedMs.toFixed(1),
     (goneMs / 1000).toFixed(1),
     before.p99Ms.toFixed(1),
     during.p99Ms.toFixed(1),
@@ -132,7 +132,7 @@ async function drop(
   const before = others.take();
   await begins();
   const startMs = performance.now();
-  const answeredMs = await client.send(command('DEL', KEY));
+  const repliedMs = await client.send(command('DEL', KEY));
   // Not before the checkpoint that names the pages as garbage.
   await sleep(BEFORE_MS / 10);
   if (!(await waitUntil(isGone, RECLAIMED_MS_MAX, POLL_MS)))
@@ -141,5 +141,5 @@ async function drop(
   await sleep(BEFORE_MS / 10);
   const during = others.take();
   await others.stop();
-  return { before, during, answeredMs, goneMs };
+  return { before, during, repliedMs, goneMs };
 }

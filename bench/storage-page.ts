@@ -1,6 +1,6 @@
 /** The figures of bench/README.md that `npm run bench:storage`, `everyday`, `idioms` and the soak have left: `node dist/bench/storage-page.js`. */
 import { join } from 'node:path';
 import { packageRoot } from '../src/rpc/grpc/package-root.js';
-import { writeFigures } from './figures.js';
+import { writeStats } from './figures.js';
 
-writeFigures(join(packageRoot(), 'bench', 'README.md'));
+writeStats(join(packageRoot(), 'bench', 'README.md'));

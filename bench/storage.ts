@@ -25,7 +25,7 @@ export interface StorageBench {
   readonly report: Report;
   readonly scale: number;
   /** For data that several lines share, or several runs. */
-  readonly folder: string;
+  readonly directory: string;
   /** `rows` beside the goals that were added to the report since the line began. */
   save(settings: readonly string[], columns: readonly string[], rows: readonly (readonly string[])[]): void;
 }
@@ -48,9 +48,9 @@ export async function runStorage(args: readonly string[]): Promise<Verdict> {
     },
   });
   const report = new Report('storage');
-  const folder = values.folder ?? mkdtempSync(join(tmpdir(), 'talus-storage-'));
+  const directory = values.folder ?? mkdtempSync(join(tmpdir(), 'talus-storage-'));
   if (values.folder === undefined)
-    process.once('exit', () => rmSync(folder, { recursive: true, force: true }));
+    process.once('exit', () => rmSync(directory, { recursive: true, force: true }));
   for (const name of ['SIGINT', 'SIGTERM'] as const) process.once(name, () => process.exit(EXIT.missed));
   for (const name of values.only.split(',')) {
     const line = LINES[name];
@@ -62,7 +62,7 @@ export async function runStorage(args: readonly string[]): Promise<Verdict> {
     await line({
       report,
       scale,
-      folder,
+      directory,
       save: (settings, columns, rows) => {
         const head = scale === 1 ? settings : [`scale ${scale}: not the full form`, ...settings];
         saveResults({ name: `storage-${name}`, settings: head, columns, rows, goals: goals() });

@@ -12,7 +12,7 @@ import { fileURLToPath } from 'node:url';
 import { loadSecurity } from '../src/rpc/security/credentials.js';
 import { startPeerServer } from '../src/rpc/services/peer-server.js';
 import { GrpcTransport } from '../src/rpc/transport/grpc-transport.js';
-import type { Lane, TransportHandlers } from '../src/rpc/transport/transport.js';
+import type { StreamKind, TransportHandlers } from '../src/rpc/transport/transport.js';
 import { type Env, silentLog } from '../src/runtime/env.js';
 import { seededRandom } from '../src/runtime/random.js';
 
@@ -21,14 +21,14 @@ const [askerId, echoId] = [1, 2];
 async function startTransport(nodeId: number, handlers: Partial<TransportHandlers>) {
   const env: Env = {
     monotonicMs: () => performance.now(),
-    latelyMs: () => performance.now(),
+    cachedMonotonicMs: () => performance.now(),
     wallMs: () => Date.now(),
     after: (delayMs, run) => {
       const timer = setTimeout(run, delayMs);
       return { cancel: () => clearTimeout(timer) };
     },
     defer: (run) => void setImmediate(run),
-    turnMs: () => 0,
+    loopIterationMs: () => 0,
     random: seededRandom(process.pid),
     log: silentLog,
   };
@@ -85,13 +85,13 @@ async function roundTrips(
 }
 
 /** As fast as acknowledgements allow, some mebibytes ahead of them. */
-async function oneWay(transport: Asker, lane: Lane, bytes: number, seconds: number): Promise<number> {
+async function oneWay(transport: Asker, lane: StreamKind, bytes: number, seconds: number): Promise<number> {
   const message = Buffer.alloc(bytes, 1);
   const startMs = performance.now();
   const before = acknowledgedBytes;
   let sent = before;
   await new Promise<void>((resolve) => {
-    const pump = () => {
+    const scheduler = () => {
       if (performance.now() - startMs > seconds * 1000) return resolve();
       while (sent - acknowledgedBytes < inFlightBytes) {
         transport.send(echoId, lane, message);
@@ -101,9 +101,9 @@ async function oneWay(transport: Asker, lane: Lane, bytes: number, seconds: numb
     };
     transport.handlers.onMessage = (_from, _lane, ack) => {
       acknowledgedBytes = Number(ack.toString());
-      pump();
+      scheduler();
     };
-    pump();
+    scheduler();
   });
   const elapsedSeconds = (performance.now() - startMs) / 1000;
   const rate = (acknowledgedBytes - before) / bytes / elapsedSeconds;

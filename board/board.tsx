@@ -6,7 +6,7 @@ import 'uplot/dist/uPlot.min.css';
 import './board.css';
 import { render } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
-import type { Chart, Elsewhere, Overview, SessionView } from '../src/pm/dashboard/wire.js';
+import type { Chart, NotLeaderView, Overview, SessionView } from '../src/pm/dashboard/wire.js';
 import { fetchSession, post } from './client.js';
 import { CommandsPage } from './commands.js';
 import { DataPage } from './data.js';
@@ -57,7 +57,7 @@ function Dashboard() {
 
 function Cluster({ session, onLogout }: { readonly session: SessionView; readonly onLogout: () => void }) {
   const hour = useRef<Chart | undefined>(undefined);
-  const live = usePolling<Overview | Elsewhere>(
+  const live = usePolling<Overview | NotLeaderView>(
     'overview',
     () => ({ since: nextStep(hour.current) }),
     POLL_INTERVAL_MS,
@@ -163,7 +163,7 @@ function Header({ page, live: { failure }, overview, logOut }: HeaderProps) {
   );
 }
 
-function NotLeaderNotice({ leader, leadingBoard }: Elsewhere) {
+function NotLeaderNotice({ leader, leadingBoard }: NotLeaderView) {
   return (
     <section class="health" aria-label="Not the leader">
       <h1>This placement manager is not the leader</h1>

@@ -2,7 +2,7 @@
  * HTTP client for the dashboard API of the placement manager (PM). A failed request throws an `ApiError` with PM's
  * message.
  */
-import type { Refusal, SessionView } from '../src/pm/dashboard/wire.js';
+import type { ErrorResponse, SessionView } from '../src/pm/dashboard/wire.js';
 
 export class ApiError extends Error {
   constructor(
@@ -52,7 +52,9 @@ async function fetchJson<Result>(url: string, request: RequestInit): Promise<Res
   const response = await fetch(url, { ...request, signal }).catch(() => {
     throw new ApiError(0, 'the placement manager is not responding');
   });
-  const result = (await response.json().catch(() => ({ error: response.statusText }))) as Result | Refusal;
-  if (!response.ok) throw new ApiError(response.status, (result as Refusal).error);
+  const result = (await response.json().catch(() => ({ error: response.statusText }))) as
+    | Result
+    | ErrorResponse;
+  if (!response.ok) throw new ApiError(response.status, (result as ErrorResponse).error);
   return result as Result;
 }

@@ -4,7 +4,7 @@
  * may have thousands of slots.
  */
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { CopyRow, SlotRow } from '../src/pm/dashboard/wire.js';
+import type { ReplicaRow, SlotRow } from '../src/pm/dashboard/wire.js';
 import { useTheme } from './theme.js';
 import { plural } from './words.js';
 
@@ -89,7 +89,7 @@ function describeReplica(slot: SlotRow | undefined, nodeId: number): string {
   return `${stateLabel(replica)}${replica.lag > 0 ? `, ${plural(replica.lag, 'entry', 'entries')} behind` : ''}`;
 }
 
-export function stateLabel({ state }: CopyRow): string {
+export function stateLabel({ state }: ReplicaRow): string {
   return {
     here: 'follower',
     coming: 'being added',
@@ -131,7 +131,7 @@ interface Cell {
   readonly isLeader: boolean;
 }
 
-function drawReplica(context: Context, colors: Colors, cell: Cell, replica: CopyRow | undefined): void {
+function drawReplica(context: Context, colors: Colors, cell: Cell, replica: ReplicaRow | undefined): void {
   const { x, y, size, isLeader } = cell;
   context.lineWidth = size > 10 ? 2 : 1;
   if (replica === undefined) {

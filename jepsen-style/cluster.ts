@@ -20,7 +20,7 @@ import { knowsTable, leadersOf, serves } from './topology.js';
 
 export interface ClusterOptions {
   /** Data, logs and everything else of this cluster go below it. */
-  readonly folder: string;
+  readonly directory: string;
   readonly nodes: number;
   /** Of the default table. */
   readonly slots?: number;
@@ -39,7 +39,7 @@ export interface ClusterOptions {
 /** Of table default: each node leads some, and transactions go over several. */
 const SLOTS = 16;
 const READY_MS_MAX = 120_000;
-const ANSWER_MS_MAX = 90_000;
+const REPLY_MS_MAX = 90_000;
 const STOP_MS_MAX = 20_000;
 const WATCH_MS = 250;
 const READY_LINE = /(?<!not )ready\s*$/m;
@@ -67,9 +67,9 @@ export class Cluster {
       Array.from({ length: options.nodes }, (_, node) => base + node),
     );
     const port = await freePorts([...offsets, ...PM_PORT_OFFSETS]);
-    mkdirSync(join(options.folder, 'logs'), { recursive: true });
+    mkdirSync(join(options.directory, 'logs'), { recursive: true });
     const args = ['start', '--nodes', `${options.nodes}`, '--slots', `${SLOTS}`, '--port', `${port}`];
-    args.push('--pm-port', `${port + PM_PORT_OFFSETS[0]!}`, '--data-dir', join(options.folder, 'data'));
+    args.push('--pm-port', `${port + PM_PORT_OFFSETS[0]!}`, '--data-dir', join(options.directory, 'data'));
     if (options.metadata) args.push('--metadata', options.metadata);
     if (options.slots !== undefined) args.push('--slots', `${options.slots}`);
     const disks = options.withDisks ? makeDisks(options) : undefined;
@@ -96,7 +96,7 @@ export class Cluster {
 
   /** Resolves when the launcher says so and every process has left its pid; rejects with its last words. */
   async untilReady(): Promise<void> {
-    const log = createWriteStream(join(this.options.folder, 'logs', 'launcher.log'));
+    const log = createWriteStream(join(this.options.directory, 'logs', 'launcher.log'));
     let output = '';
     let isReady = false;
     this.launcher.stdout?.on('data', (chunk: Buffer) => {
@@ -118,7 +118,7 @@ export class Cluster {
     }
     for (const name of this.names()) {
       const pid = this.readPid(name);
-      if (pid === undefined) throw new Error(`no pid in ${join(this.folderOf(name), 'pid')}`);
+      if (pid === undefined) throw new Error(`no pid in ${join(this.directoryOf(name), 'pid')}`);
       this.expected.set(name, pid);
     }
     this.disks?.settle();
@@ -131,8 +131,7 @@ export class Cluster {
     if (!(await this.talus(...words))) throw new Error(`table ${name} was not made`);
     const isKnown = async (): Promise<boolean> =>
       (await Promise.all(this.nodes.map((node) => knowsTable(node, name)))).every(Boolean);
-    if (!(await waitUntil(isKnown, ANSWER_MS_MAX, 100)))
-      throw new Error(`not every node knows table ${name}`);
+    if (!(await waitUntil(isKnown, REPLY_MS_MAX, 100))) throw new Error(`not every node knows table ${name}`);
     this.table = name;
   }
 
@@ -157,7 +156,9 @@ export class Cluster {
 
   /** What nodes took for damage. No fault of this harness is one, so what is here is a mistake of theirs. */
   get putAside(): readonly string[] {
-    const names = this.nodeFolders.flatMap((folder) => readdirSync(folder).map((name) => join(folder, name)));
+    const names = this.nodeDirectories.flatMap((directory) =>
+      readdirSync(directory).map((name) => join(directory, name)),
+    );
     return names.filter((name) => /\.damaged-\d+$/.test(name));
   }
 
@@ -251,7 +252,7 @@ export class Cluster {
   /** Starts a killed process again, as an operator would. */
   restart(name: string): void {
     const role = name.startsWith('pm') ? 'pm' : 'node';
-    const config = join(this.folderOf(name), `${role}.yaml`);
+    const config = join(this.directoryOf(name), `${role}.yaml`);
     const child = spawnLogged(process.execPath, [this.program, role, '--config', config], this.logFile(name));
     child.on('error', () => {});
     if (child.pid === undefined) throw new Error(`${name} did not start`);
@@ -261,10 +262,10 @@ export class Cluster {
 
   /** Waits until every running node serves; the numbers of those that never did. */
   async silentNodes(): Promise<number[]> {
-    const answers = await Promise.all(
-      this.running.map((node) => waitUntil(() => serves(this.nodes[node - 1]!), ANSWER_MS_MAX, 100)),
+    const replies = await Promise.all(
+      this.running.map((node) => waitUntil(() => serves(this.nodes[node - 1]!), REPLY_MS_MAX, 100)),
     );
-    return this.running.filter((_, index) => !answers[index]);
+    return this.running.filter((_, index) => !replies[index]);
   }
 
   async stop(): Promise<void> {
@@ -295,12 +296,12 @@ export class Cluster {
   }
 
   /** Where the nodes keep their state, node 1 first. */
-  get engineFolders(): readonly string[] {
-    return this.nodeFolders.map((folder) => join(folder, 'engine'));
+  get engineDirectories(): readonly string[] {
+    return this.nodeDirectories.map((directory) => join(directory, 'engine'));
   }
 
-  private get nodeFolders(): readonly string[] {
-    return this.nodes.map((_, index) => this.folderOf(nodeName(index + 1)));
+  private get nodeDirectories(): readonly string[] {
+    return this.nodes.map((_, index) => this.directoryOf(nodeName(index + 1)));
   }
 
   private noticeCrashes(): void {
@@ -329,11 +330,11 @@ export class Cluster {
 
   /** Its title or its configuration file names it. */
   private isOurs(pid: number): boolean {
-    return mayBeOurs(pid, ['talus', this.options.folder]);
+    return mayBeOurs(pid, ['talus', this.options.directory]);
   }
 
   private readPid(name: string): number | undefined {
-    const file = join(this.folderOf(name), 'pid');
+    const file = join(this.directoryOf(name), 'pid');
     const pid = existsSync(file) ? Number.parseInt(readFileSync(file, 'utf8'), 10) : Number.NaN;
     return Number.isInteger(pid) && pid > 1 ? pid : undefined;
   }
@@ -342,12 +343,12 @@ export class Cluster {
     return [...this.nodes.map((_, index) => nodeName(index + 1)), PM_NAME];
   }
 
-  private folderOf(name: string): string {
-    return join(this.options.folder, 'data', name);
+  private directoryOf(name: string): string {
+    return join(this.options.directory, 'data', name);
   }
 
   private logFile(name: string): string {
-    return join(this.options.folder, 'logs', `${name}.log`);
+    return join(this.options.directory, 'logs', `${name}.log`);
   }
 }
 
@@ -356,14 +357,14 @@ export const nodeName = (node: number): string => `node-${node}`;
 
 /** The launcher keeps what it finds in a configuration file beside its own keys. */
 function prepareNodes(
-  { folder, nodes, nodeSettings = [], withPeerProxies }: ClusterOptions,
+  { directory, nodes, nodeSettings = [], withPeerProxies }: ClusterOptions,
   port: number,
 ): void {
   for (let node = 1; node <= nodes; node++) {
     const lines = [...nodeSettings];
     if (withPeerProxies) lines.push(`advertise-peer-port: ${port + PEER_PROXY_PORT_OFFSET + node - 1}`);
     if (lines.length === 0) continue;
-    const own = join(folder, 'data', nodeName(node));
+    const own = join(directory, 'data', nodeName(node));
     mkdirSync(own, { recursive: true });
     writeFileSync(join(own, 'node.yaml'), `${lines.join('\n')}\n`);
   }
@@ -372,9 +373,11 @@ function prepareNodes(
 /** Room for what a node keeps with its default bounds, and for its mark. Images are sparse. */
 const DISK_MIB = 4096;
 
-function makeDisks({ folder, nodes }: ClusterOptions): Disks {
-  const folders = Array.from({ length: nodes }, (_, index) => join(folder, 'data', nodeName(index + 1)));
-  return Disks.make(join(folder, 'disks'), folders, DISK_MIB);
+function makeDisks({ directory, nodes }: ClusterOptions): Disks {
+  const directories = Array.from({ length: nodes }, (_, index) =>
+    join(directory, 'data', nodeName(index + 1)),
+  );
+  return Disks.make(join(directory, 'disks'), directories, DISK_MIB);
 }
 
 function startProxies(nodes: number, port: number): Promise<PeerProxies> {

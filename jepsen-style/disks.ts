@@ -25,36 +25,36 @@ const UNMOUNT_PAUSE_MS = 100;
 const TRIAL_MIB = 16;
 
 /** Why there can be no such disks here; undefined where there can. */
-export function whyNoDisks(): string | undefined {
+export function reasonNoDisks(): string | undefined {
   if (process.platform !== 'linux') return 'not Linux';
   if (process.getuid?.() !== 0) return 'not root';
   for (const program of PROGRAMS) {
     if (spawnSync('sh', ['-c', 'command -v "$0"', program]).status !== 0)
       return `${program} is not installed`;
   }
-  const folder = mkdtempSync(join(tmpdir(), 'talus-disk-'));
-  const trial = new Disk(join(folder, 'image'), join(folder, 'mount'));
+  const directory = mkdtempSync(join(tmpdir(), 'talus-disk-'));
+  const trial = new Disk(join(directory, 'image'), join(directory, 'mount'));
   try {
     trial.make(TRIAL_MIB);
     cutAll([trial]);
     return undefined;
-  } catch (why) {
-    return `the kernel refuses: ${(why as Error).message}`;
+  } catch (error) {
+    return `the kernel refuses: ${(error as Error).message}`;
   } finally {
     trial.unmountNow();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   }
 }
 
 export class Disk {
   constructor(
     private readonly image: string,
-    readonly folder: string,
+    readonly directory: string,
   ) {}
 
   /** A new and empty one, mounted. The image takes no more room than what is written to it. */
   make(mib: number): void {
-    mkdirSync(this.folder, { recursive: true });
+    mkdirSync(this.directory, { recursive: true });
     must('truncate', '-s', `${mib}M`, this.image);
     must('mkfs.ext4', '-q', '-F', '-m', '0', this.image);
     this.mount();
@@ -68,49 +68,51 @@ export class Disk {
 
   async unmount(): Promise<void> {
     for (let attempt = 1; ; attempt++) {
-      const { status, stderr } = spawnSync('umount', [this.folder], { encoding: 'utf8' });
+      const { status, stderr } = spawnSync('umount', [this.directory], { encoding: 'utf8' });
       if (status === 0) return;
-      if (attempt === UNMOUNT_ATTEMPTS_MAX) throw new Error(`umount ${this.folder}: ${stderr.trim()}`);
+      if (attempt === UNMOUNT_ATTEMPTS_MAX) throw new Error(`umount ${this.directory}: ${stderr.trim()}`);
       await sleep(UNMOUNT_PAUSE_MS);
     }
   }
 
   /** Out of the way, whoever still uses it. */
   unmountNow(): void {
-    spawnSync('umount', ['-l', this.folder]);
+    spawnSync('umount', ['-l', this.directory]);
   }
 
   private mount(): void {
-    must('mount', '-o', 'loop', this.image, this.folder);
+    must('mount', '-o', 'loop', this.image, this.directory);
   }
 }
 
 /** Nothing that is not on these disks by now ever will be. */
 export function cutAll(disks: readonly Disk[]): void {
-  must('perl', '-e', CUT, ...disks.map(({ folder }) => folder));
+  must('perl', '-e', CUT, ...disks.map(({ directory }) => directory));
 }
 
 /** The disks of a cluster's nodes, node 1 first. */
 export class Disks {
   private constructor(private readonly disks: readonly Disk[]) {}
 
-  /** `folders`: where the nodes keep their data. */
-  static make(imageFolder: string, folders: readonly string[], mib: number): Disks {
-    mkdirSync(imageFolder, { recursive: true });
-    const disks = folders.map((folder, i) => new Disk(join(imageFolder, `disk-${i + 1}`), folder));
+  /** `directories`: where the nodes keep their data. */
+  static make(imageDirectory: string, directories: readonly string[], mib: number): Disks {
+    mkdirSync(imageDirectory, { recursive: true });
+    const disks = directories.map(
+      (directory, i) => new Disk(join(imageDirectory, `disk-${i + 1}`), directory),
+    );
     const made = new Disks(disks);
     try {
       for (const disk of disks) disk.make(mib);
-    } catch (why) {
+    } catch (error) {
       made.remove();
-      throw why;
+      throw error;
     }
     return made;
   }
 
   /** All that was written so far is on them: what an operator has set up is not what a cut is to take. */
   settle(): void {
-    for (const { folder } of this.disks) must('sync', '-f', folder);
+    for (const { directory } of this.disks) must('sync', '-f', directory);
   }
 
   cut(nodes: readonly number[]): void {

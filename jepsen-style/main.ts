@@ -5,7 +5,7 @@
  * The process that records and the clients live here, in one thread: one clock, one order.
  */
 import { resolve } from 'node:path';
-import { whyNoDisks } from './disks.js';
+import { reasonNoDisks } from './disks.js';
 import { readHistory } from './history.js';
 import { OptionError, type Options, parseOptions, USAGE } from './options.js';
 import { type CheckResult, EXIT_CODES, formatResult, overallVerdict } from './report.js';
@@ -19,7 +19,7 @@ async function main(args: readonly string[]): Promise<number> {
     print(USAGE);
     return EXIT_CODES.pass;
   }
-  const noDisks = options.nemesis === 'power' && options.check === undefined ? whyNoDisks() : undefined;
+  const noDisks = options.nemesis === 'power' && options.check === undefined ? reasonNoDisks() : undefined;
   if (noDisks !== undefined) {
     print(`SKIPPED: no disks here whose power could be cut: ${noDisks}`);
     return EXIT_CODES.invalid;
@@ -35,13 +35,13 @@ async function runAll(options: Options): Promise<CheckResult[]> {
   const results: CheckResult[] = [];
   const stamp = new Date().toISOString().replace(/\D/g, '').slice(0, 14);
   for (const name of options.workloads) {
-    const folder = resolve(options.folder, `${stamp}-${name}-seed-${options.seed}`);
-    const run = new Run(options, newWorkload(name), folder, print);
+    const directory = resolve(options.directory, `${stamp}-${name}-seed-${options.seed}`);
+    const run = new Run(options, newWorkload(name), directory, print);
     const release = stopOnSignal(run);
     const found = await run.judge();
     release();
     printResults(found);
-    if (overallVerdict(found) !== 'pass' || options.keep) print(`history, logs and data: ${folder}`);
+    if (overallVerdict(found) !== 'pass' || options.keep) print(`history, logs and data: ${directory}`);
     results.push(...found);
   }
   return results;

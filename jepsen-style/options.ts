@@ -35,7 +35,7 @@ export interface Options {
   readonly timeoutMs: number;
   /** undefined: as many as the workload asks for. */
   readonly operationsMin: number | undefined;
-  readonly folder: string;
+  readonly directory: string;
   readonly keep: boolean;
   /** The talus.js that starts the cluster; undefined for this checkout's. */
   readonly program: string | undefined;
@@ -104,7 +104,7 @@ export function parseOptions(args: readonly string[], seedByDefault: number): Op
       values['operations-min'] === undefined
         ? undefined
         : numberOf('operations-min', values['operations-min'], 1),
-    folder: values.dir ?? 'data-jepsen',
+    directory: values.dir ?? 'data-jepsen',
     keep: values.keep === true,
     program: values.program,
     nodeSettings: (values.set ?? []).map(settingOf),
@@ -118,7 +118,7 @@ export function parseOptions(args: readonly string[], seedByDefault: number): Op
   };
   if (values.plant !== undefined && values.plant !== 'stale-read')
     throw new OptionError('--plant takes stale-read');
-  refuseContradictions(options);
+  rejectContradictions(options);
   return options;
 }
 
@@ -157,7 +157,7 @@ function parsed(args: readonly string[]) {
   }
 }
 
-function refuseContradictions(options: Options): void {
+function rejectContradictions(options: Options): void {
   if (options.nemesis === 'power' && options.etcdStopHalf)
     throw new OptionError('--nemesis power has no half time at which etcd could stop');
   if (options.etcdStopHalf && options.metadata !== 'etcd') {

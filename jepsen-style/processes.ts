@@ -14,12 +14,12 @@ const POLL_MS = 20;
 
 /** The folder of the package named talus: compiled code may lie at any depth below it. */
 export function packageRoot(): string {
-  for (let folder = dirname(fileURLToPath(import.meta.url)); ; folder = dirname(folder)) {
-    const file = join(folder, 'package.json');
+  for (let directory = dirname(fileURLToPath(import.meta.url)); ; directory = dirname(directory)) {
+    const file = join(directory, 'package.json');
     if (existsSync(file) && (JSON.parse(readFileSync(file, 'utf8')) as { name?: string }).name === 'talus') {
-      return folder;
+      return directory;
     }
-    if (folder === dirname(folder)) throw new Error('no package.json of talus above this file');
+    if (directory === dirname(directory)) throw new Error('no package.json of talus above this file');
   }
 }
 

@@ -11,7 +11,7 @@ import { type Address, RespClient } from './resp-client.js';
 import type { RespReply } from './resp-parser.js';
 
 const TIMEOUT_MS = 10_000;
-const ANSWER_MS_MAX = 60_000;
+const REPLY_MS_MAX = 60_000;
 const PAUSE_MS = 200;
 const PIPELINE = 500;
 
@@ -46,12 +46,12 @@ export async function compareDisks(engines: readonly string[]): Promise<CheckRes
 
 /** What the node's own replicas hold, one text a key. */
 async function readOwn(node: Address, keys: readonly string[]): Promise<string[]> {
-  const deadlineMs = performance.now() + ANSWER_MS_MAX;
+  const deadlineMs = performance.now() + REPLY_MS_MAX;
   for (;;) {
     try {
       return await readAll(node, keys);
-    } catch (why) {
-      if (performance.now() > deadlineMs) throw why;
+    } catch (error) {
+      if (performance.now() > deadlineMs) throw error;
       await sleep(PAUSE_MS);
     }
   }

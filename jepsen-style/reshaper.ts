@@ -66,15 +66,15 @@ export class Reshaper {
   private draw(): Change {
     const { random, slots } = this;
     const wait = ['--wait', '--timeout', `${CHANGE_S_MAX}`];
-    const dice = random.below(4);
-    if (dice < 2) {
+    const rng = random.below(4);
+    if (rng < 2) {
       const least = Math.ceil(slots / 2);
       const wanted = least + random.below(GROWTH_MAX * slots + 1 - least);
       return ['slots', 'table', 'slots', 'default', `${wanted}`, ...wait];
     }
     const slot = `${random.below(slots)}`;
     const [from, to] = [this.someNode(), this.someNode()];
-    if (dice === 2) return ['move', 'slot', 'move', 'default', slot, from, to, ...wait];
+    if (rng === 2) return ['move', 'slot', 'move', 'default', slot, from, to, ...wait];
     return ['lead', 'slot', 'transfer', 'default', slot, to];
   }
 

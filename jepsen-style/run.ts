@@ -61,7 +61,7 @@ export class Run {
   constructor(
     private readonly options: Options,
     private readonly workload: Workload,
-    private readonly folder: string,
+    private readonly directory: string,
     private readonly print: Print,
   ) {
     this.strikes = planStrikes(options.nemesis, options.seed, options.timeMs, options.strikes);
@@ -69,15 +69,15 @@ export class Run {
 
   /** Every check's result; the folder is gone afterwards when all passed and nobody asked to keep it. */
   async judge(): Promise<CheckResult[]> {
-    mkdirSync(this.folder, { recursive: true });
+    mkdirSync(this.directory, { recursive: true });
     const results = await this.execute().catch((error: Error) => [
       fail('run', error.message.split('\n')[0]!, error.stack ?? error.message),
     ]);
     await this.stop();
     const text = results.map((result) => [formatResult(result), result.detail].filter(Boolean).join('\n'));
-    writeFileSync(join(this.folder, 'report.txt'), `${this.title()}\n${text.join('\n')}\n`);
+    writeFileSync(join(this.directory, 'report.txt'), `${this.title()}\n${text.join('\n')}\n`);
     if (overallVerdict(results) === 'pass' && !this.options.keep)
-      rmSync(this.folder, { recursive: true, force: true });
+      rmSync(this.directory, { recursive: true, force: true });
     return results;
   }
 
@@ -92,7 +92,7 @@ export class Run {
   private async execute(): Promise<CheckResult[]> {
     this.print(this.title());
     for (const strike of this.strikes) this.print(`  ${formatStrike(strike)}`);
-    const recorder = new Recorder(join(this.folder, 'history.ndjson'));
+    const recorder = new Recorder(join(this.directory, 'history.ndjson'));
     const results: CheckResult[] = [];
     try {
       const isCut = this.options.nemesis === 'power';
@@ -177,7 +177,7 @@ export class Run {
     const cluster = this.held.cluster!;
     const killed = await cluster.halt();
     if (killed.length > 0) return fail('disks', `had to be killed: ${killed.join(', ')}`);
-    return compareDisks(cluster.engineFolders);
+    return compareDisks(cluster.engineDirectories);
   }
 
   private printCounts(recorder: Recorder, lagMs: number): void {
@@ -209,11 +209,11 @@ export class Run {
     const { program } = this.options;
     let { metadata } = this.options;
     if (metadata === 'etcd') {
-      this.held.etcd = await Etcd.start(this.folder);
+      this.held.etcd = await Etcd.start(this.directory);
       metadata = this.held.etcd.metadata;
     }
     const cluster = await Cluster.launch({
-      folder: this.folder,
+      directory: this.directory,
       nodes: this.options.nodes,
       slots: this.options.slots,
       metadata,

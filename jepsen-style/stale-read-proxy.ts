@@ -80,10 +80,9 @@ export class StaleReadProxy {
     });
     upstream.on('data', (chunk) => {
       replies.push(chunk);
-      let answer = '';
-      for (let next = replies.next(); next; next = replies.next())
-        answer += this.answer(waiting.shift(), next);
-      client.write(answer);
+      let reply = '';
+      for (let next = replies.next(); next; next = replies.next()) reply += this.reply(waiting.shift(), next);
+      client.write(reply);
     });
   }
 
@@ -100,7 +99,7 @@ export class StaleReadProxy {
     };
   }
 
-  private answer(command: Command | undefined, reply: RespReply): string {
+  private reply(command: Command | undefined, reply: RespReply): string {
     if (command?.name === 'SET' && reply.kind === 'simple') this.remember(command);
     if (command?.name === 'GET' && command.wasOverwritten && this.lies < this.liesMax) {
       this.lies++;

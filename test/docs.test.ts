@@ -9,13 +9,13 @@ import { test } from 'node:test';
 import { packageRoot } from '../src/rpc/grpc/package-root.js';
 
 const ROOT = packageRoot();
-const PAGES = ['.', 'docs', 'bench', 'jepsen-style'].flatMap((folder) =>
-  readdirSync(join(ROOT, folder))
+const PAGES = ['.', 'docs', 'bench', 'jepsen-style'].flatMap((directory) =>
+  readdirSync(join(ROOT, directory))
     .filter((name) => name.endsWith('.md'))
-    .map((name) => join(ROOT, folder, name)),
+    .map((name) => join(ROOT, directory, name)),
 );
 /** Paths are written from the root or from src; what begins otherwise is no file of ours (a data folder, a key, a URL). */
-const SOURCE_FOLDERS = ['src', 'test', 'bench', 'docs', 'proto', 'jepsen-style'];
+const SOURCE_DIRECTORIES = ['src', 'test', 'bench', 'docs', 'proto', 'jepsen-style'];
 const OUTPUT = /^bench\/out\b/;
 
 test('links between pages lead to a file, and to a heading where they name one', () => {
@@ -40,9 +40,9 @@ test('paths in backticks are files of the repository', () => {
 
 test('files that are called by name alone are there, too', () => {
   const names = new Set(
-    SOURCE_FOLDERS.flatMap((folder) => readdirSync(join(ROOT, folder), { recursive: true }) as string[]).map(
-      (path) => basename(path),
-    ),
+    SOURCE_DIRECTORIES.flatMap(
+      (directory) => readdirSync(join(ROOT, directory), { recursive: true }) as string[],
+    ).map((path) => basename(path)),
   );
   const broken = PAGES.flatMap((page) =>
     [...proseOf(page).matchAll(/`([\w.-]+\.ts)`/g)]
@@ -71,7 +71,7 @@ function anchorsOf(page: string): readonly string[] {
 
 function isOurs(path: string): boolean {
   const first = path.split('/')[0]!;
-  return SOURCE_FOLDERS.includes(first) || (first !== '.' && existsSync(join(ROOT, 'src', first)));
+  return SOURCE_DIRECTORIES.includes(first) || (first !== '.' && existsSync(join(ROOT, 'src', first)));
 }
 
 /** With or without its ending; a star stands for some files of a folder. */

@@ -13,11 +13,11 @@ import { requireDebian } from './conformance/require-debian.js';
 const here = dirname(fileURLToPath(import.meta.url));
 const words = process.argv.slice(2);
 const suffix = words.includes('--long') ? '.long.js' : '.test.js';
-const folders = words.filter((word) => !word.startsWith('--'));
+const directories = words.filter((word) => !word.startsWith('--'));
 
 const files = (readdirSync(here, { recursive: true }) as string[])
   .filter((name) => name.endsWith(suffix))
-  .filter((name) => folders.length === 0 || folders.some((folder) => name.startsWith(folder)))
+  .filter((name) => directories.length === 0 || directories.some((directory) => name.startsWith(directory)))
   .sort();
 const TIMED = ['async-failover', 'drain', 'hostile', 'kill', 'snapshot'].map(
   (name) => `cluster/${name}.test.js`,
@@ -30,8 +30,8 @@ const browser = files.some((name) => name.startsWith('board/')) ? (['chromium'] 
 for (const name of ['redis-server', 'redis-tools', 'etcd-server', ...browser] as const) {
   try {
     requireDebian(name);
-  } catch (why) {
-    process.stderr.write(`${(why as Error).message}\n`);
+  } catch (error) {
+    process.stderr.write(`${(error as Error).message}\n`);
   }
 }
 

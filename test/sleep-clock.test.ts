@@ -1,18 +1,18 @@
 /** The monotonic clock goes on while the machine sleeps, and takes no set clock for sleep. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { sleepCountingClock } from '../src/runtime/suspend-aware-clock.js';
+import { suspendAwareClock } from '../src/runtime/suspend-aware-clock.js';
 
 class Machine {
   awake = 5000;
   uptime = 900_000;
   wall = 1_700_000_000_000;
-  readonly clock = sleepCountingClock({
+  readonly clock = suspendAwareClock({
     awakeMs: () => this.awake,
     wallMs: () => this.wall,
     // Told in whole seconds.
     uptimeMs: () => Math.floor(this.uptime / 1000) * 1000,
-    sleepMsMin: 1000,
+    suspendMsMin: 1000,
   });
 
   work(ms: number): void {
@@ -55,7 +55,7 @@ class LoadedMachine {
   asked = 0;
   /** What is lost between two readings, one after the other. */
   lost: number[] = [];
-  readonly clock = sleepCountingClock({
+  readonly clock = suspendAwareClock({
     awakeMs: () => {
       this.nowMs += this.lost.shift() ?? 0;
       return this.nowMs;
@@ -66,7 +66,7 @@ class LoadedMachine {
       this.nowMs += this.lost.shift() ?? 0;
       return Math.floor((this.nowMs + this.sleptMs + 99_999) / 10) * 10;
     },
-    sleepMsMin: 25,
+    suspendMsMin: 25,
   });
 }
 

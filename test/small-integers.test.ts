@@ -8,9 +8,9 @@ import { setFlagsFromString } from 'node:v8';
 import { placementService } from '../src/rpc/placement/placement-wire.js';
 import { decodeTopology, encodeTopology } from '../src/rpc/placement/topology-wire.js';
 import { parseReclaimKey, reclaimKey } from '../src/slot/model/page-keys.js';
-import { memberOf, nodeOf } from '../src/slot/model/replica-descriptor.js';
-import { generationOfNumbers } from '../src/slot/model/value-body.js';
-import { ByteReader, ByteWriter, small } from '../src/util/bytes.js';
+import { nodeIdOf, toMemberId } from '../src/slot/model/replica-descriptor.js';
+import { createGeneration } from '../src/slot/model/value-body.js';
+import { ByteReader, ByteWriter, toSmi } from '../src/util/bytes.js';
 
 setFlagsFromString('--allow-natives-syntax');
 const isSmall = new Function('value', 'return %IsSmi(value)') as (value: unknown) => boolean;
@@ -20,9 +20,9 @@ const fromHalves = (high: number, low: number): number => low + high * 429496729
 
 test('the test can tell them apart', () => {
   assert.equal(isSmall(fromHalves(0, 5)), false);
-  assert.equal(isSmall(small(fromHalves(0, 5))), true);
+  assert.equal(isSmall(toSmi(fromHalves(0, 5))), true);
   for (const value of [2 ** 31, 2 ** 40 + 1, -(2 ** 31) - 1, 0.5, Number.NaN])
-    assert.equal(small(value), value);
+    assert.equal(toSmi(value), value);
 });
 
 test('eight bytes that hold little', () => {
@@ -34,9 +34,9 @@ test('eight bytes that hold little', () => {
 });
 
 test("a dead key's generation, and a member of the birth set", () => {
-  assert(isSmall(parseReclaimKey(reclaimKey(3, generationOfNumbers(70_000, 2, 9))).index));
-  assert(isSmall(memberOf(3, 0)));
-  assert(isSmall(nodeOf(memberOf(3, 5))));
+  assert(isSmall(parseReclaimKey(reclaimKey(3, createGeneration(70_000, 2, 9))).index));
+  assert(isSmall(toMemberId(3, 0)));
+  assert(isSmall(nodeIdOf(toMemberId(3, 5))));
 });
 
 test('what PM tells of groups', () => {

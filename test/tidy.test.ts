@@ -170,9 +170,9 @@ test('the rules below see what they judge', () => {
 
 test('folders import along the arrows only', () => {
   const wrong = sources.flatMap((source) => {
-    const folder = folderOf(source.path);
+    const directory = directoryOf(source.path);
     return importsOf(source)
-      .filter(({ target }) => folder !== '' && !mayImport(folder, target))
+      .filter(({ target }) => directory !== '' && !mayImport(directory, target))
       .map(({ target }) => `${source.path} -> ${target}`);
   });
   assert.deepEqual(wrong, []);
@@ -190,7 +190,9 @@ test('subfolders import in one direction', () => {
 test('where shapes are enough, nothing but shapes is imported', () => {
   const wrong = sources.flatMap((source) =>
     importsOf(source)
-      .filter(({ target, typesOnly }) => !typesOnly && TYPES_ONLY[folderOf(source.path)] === folderOf(target))
+      .filter(
+        ({ target, typesOnly }) => !typesOnly && TYPES_ONLY[directoryOf(source.path)] === directoryOf(target),
+      )
       .map(({ target }) => `${source.path} -> ${target}`),
   );
   assert.deepEqual(wrong, []);
@@ -270,13 +272,13 @@ test('imports make no circle of files, types included', () => {
 });
 
 test('imports make no circle of folders', () => {
-  const below = (folder: string): readonly string[] =>
-    (ARROWS[folder] ?? []).map((target) => target.split('/')[0]!);
-  const visit = (folder: string, road: readonly string[]): void => {
-    assert.ok(!road.includes(folder), [...road, folder].join(' -> '));
-    for (const next of below(folder)) visit(next, [...road, folder]);
+  const below = (directory: string): readonly string[] =>
+    (ARROWS[directory] ?? []).map((target) => target.split('/')[0]!);
+  const visit = (directory: string, road: readonly string[]): void => {
+    assert.ok(!road.includes(directory), [...road, directory].join(' -> '));
+    for (const next of below(directory)) visit(next, [...road, directory]);
   };
-  for (const folder of Object.keys(ARROWS)) visit(folder, []);
+  for (const directory of Object.keys(ARROWS)) visit(directory, []);
 });
 
 test('only codecs know how steps, users and units are written as commands', () => {
@@ -291,16 +293,16 @@ test('only codecs know how steps, users and units are written as commands', () =
   }
 });
 
-function mayImport(folder: string, target: string): boolean {
-  if (!target.endsWith('.ts') || folderOf(target) === '' || folderOf(target) === folder) return true;
-  const allowed = ARROWS[folder];
-  assert.ok(allowed !== undefined, `src/${folder} has no arrows: say which it has`);
-  return allowed.includes(folderOf(target)) || allowed.includes(target.slice(0, -'.ts'.length));
+function mayImport(directory: string, target: string): boolean {
+  if (!target.endsWith('.ts') || directoryOf(target) === '' || directoryOf(target) === directory) return true;
+  const allowed = ARROWS[directory];
+  assert.ok(allowed !== undefined, `src/${directory} has no arrows: say which it has`);
+  return allowed.includes(directoryOf(target)) || allowed.includes(target.slice(0, -'.ts'.length));
 }
 
 function isAgainstOrder(path: string, target: string): boolean {
-  const order = ORDERS[folderOf(path)];
-  if (order === undefined || folderOf(target) !== folderOf(path)) return false;
+  const order = ORDERS[directoryOf(path)];
+  if (order === undefined || directoryOf(target) !== directoryOf(path)) return false;
   const [from, to] = [path, target].map((one) => {
     const [, first, second] = one.split('/');
     const isListed = second !== undefined || order.includes(first!);
@@ -311,7 +313,7 @@ function isAgainstOrder(path: string, target: string): boolean {
   return to < from;
 }
 
-function folderOf(path: string): string {
+function directoryOf(path: string): string {
   return path.includes('/') ? path.slice(0, path.indexOf('/')) : '';
 }
 
@@ -401,9 +403,9 @@ function readSources(): Source[] {
 
 /** The compiled test may lie in any output folder below the package. */
 function packageRoot(): string {
-  for (let folder = dirname(fileURLToPath(import.meta.url)); ; folder = dirname(folder)) {
-    const file = join(folder, 'package.json');
-    if (existsSync(file) && JSON.parse(readFileSync(file, 'utf8')).name === 'talus') return folder;
-    assert.notEqual(folder, dirname(folder), 'no package.json of talus above this file');
+  for (let directory = dirname(fileURLToPath(import.meta.url)); ; directory = dirname(directory)) {
+    const file = join(directory, 'package.json');
+    if (existsSync(file) && JSON.parse(readFileSync(file, 'utf8')).name === 'talus') return directory;
+    assert.notEqual(directory, dirname(directory), 'no package.json of talus above this file');
   }
 }

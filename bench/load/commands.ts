@@ -100,10 +100,10 @@ export class Commands {
   }
 
   private choose(): Template {
-    let dice = Math.random();
+    let rng = Math.random();
     for (const [template, share] of this.templates) {
-      dice -= share;
-      if (dice < 0) return template;
+      rng -= share;
+      if (rng < 0) return template;
     }
     return this.templates.at(-1)![0];
   }

@@ -15,7 +15,7 @@ const PACE_MS = 1;
 const WAITING_MAX = 20_000;
 
 export async function runEtcdLoad(plan: LoadPlan, recorder: Recorder): Promise<void> {
-  let fail!: (why: Error) => void;
+  let fail!: (reason: Error) => void;
   const failed = new Promise<never>((_resolve, reject) => {
     fail = reject;
   });
@@ -39,7 +39,7 @@ class Calls {
     private readonly plan: LoadPlan,
     private readonly recorder: Recorder,
     private readonly sessions: readonly ClientHttp2Session[],
-    private readonly fail: (why: Error) => void,
+    private readonly fail: (reason: Error) => void,
   ) {
     this.value = Buffer.alloc(plan.valueBytes, 'x');
     this.shares = commandsOfMix(plan.mix === 'fill' ? 'set' : plan.mix);

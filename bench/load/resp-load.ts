@@ -15,7 +15,7 @@ const TAKEN_OFF_AT = 1000;
 
 export async function runRespLoad(plan: LoadPlan, recorder: Recorder): Promise<void> {
   // A broken connection ends the run: a figure of fewer connections would be another figure.
-  let fail!: (why: Error) => void;
+  let fail!: (reason: Error) => void;
   const failed = new Promise<never>((_resolve, reject) => {
     fail = reject;
   });
@@ -89,7 +89,7 @@ class Waiting {
     this.line.push({ dueMs, repliesLeft: replies });
   }
 
-  answered(replies: number, nowMs: number, recorder: Recorder): void {
+  replied(replies: number, nowMs: number, recorder: Recorder): void {
     for (let left = replies; left > 0; left--) {
       const command = this.line[this.first]!;
       command.repliesLeft -= 1;
@@ -111,7 +111,7 @@ async function open(
 ): Promise<void> {
   const waiting = sockets.map(() => new Waiting());
   for (const [at, socket] of sockets.entries()) {
-    socket.onReplies = (count) => waiting[at]!.answered(count, performance.now(), recorder);
+    socket.onReplies = (count) => waiting[at]!.replied(count, performance.now(), recorder);
   }
   const startMs = performance.now();
   let sent = 0;

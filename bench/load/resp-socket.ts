@@ -17,14 +17,14 @@ export class RespSocket {
   readonly scanner = new ReplyScanner();
 
   /** Greeted, and ready for commands. Rejects when a greeting is refused. */
-  static async open(target: Target, plan: LoadPlan, broken: (why: Error) => void): Promise<RespSocket> {
+  static async open(target: Target, plan: LoadPlan, broken: (reason: Error) => void): Promise<RespSocket> {
     const opened = new RespSocket(target, broken);
     for (const words of plan.greeting ?? []) {
-      const answered = new Promise<void>((resolve) => {
+      const replied = new Promise<void>((resolve) => {
         opened.onReplies = () => resolve();
       });
       opened.write(Buffer.from(encodeCommand(words)));
-      await answered;
+      await replied;
       const { firstError } = opened.scanner;
       if (firstError !== undefined) throw new Error(`${words.join(' ')}: ${firstError}`);
     }
@@ -34,7 +34,7 @@ export class RespSocket {
   private readonly socket: Socket;
   private ended = false;
 
-  private constructor({ host, port }: Target, broken: (why: Error) => void) {
+  private constructor({ host, port }: Target, broken: (reason: Error) => void) {
     const onread = {
       buffer: readBuffer,
       callback: (bytes: number): boolean => {
@@ -44,7 +44,7 @@ export class RespSocket {
       },
     };
     this.socket = connect({ host, port, noDelay: true, onread });
-    this.socket.on('error', (why) => broken(new Error(`${host}:${port}: ${why.message}`)));
+    this.socket.on('error', (reason) => broken(new Error(`${host}:${port}: ${reason.message}`)));
     this.socket.on('close', () => {
       if (!this.ended) broken(new Error(`${host}:${port} closed the connection`));
     });

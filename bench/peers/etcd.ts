@@ -11,7 +11,7 @@ const MEMBERS = [0, 1, 2];
 export class EtcdServers implements Servers {
   private readonly children: Child[] = [];
 
-  constructor(private readonly folder: string) {}
+  constructor(private readonly directory: string) {}
 
   async peer(name: string): Promise<Peer | undefined> {
     if (name !== 'etcd') return undefined;
@@ -37,7 +37,7 @@ export class EtcdServers implements Servers {
     const clientUrl = (member: number): string => `http://127.0.0.1:${port + member}`;
     const initial = MEMBERS.map((member) => `m${member}=${peerUrl(member)}`).join(',');
     const started = MEMBERS.map(async (member) => {
-      const args = ['--name', `m${member}`, '--data-dir', join(this.folder, `etcd-${member}`)];
+      const args = ['--name', `m${member}`, '--data-dir', join(this.directory, `etcd-${member}`)];
       args.push('--listen-client-urls', clientUrl(member), '--advertise-client-urls', clientUrl(member));
       args.push('--listen-peer-urls', peerUrl(member), '--initial-advertise-peer-urls', peerUrl(member));
       args.push('--initial-cluster', initial);

@@ -8,8 +8,8 @@ import { REPLICAS, ReplicatedPrimary } from './primary.js';
 export class KvrocksServers implements Servers {
   private readonly primary: ReplicatedPrimary;
 
-  constructor(folder: string) {
-    this.primary = new ReplicatedPrimary(join(folder, 'kvrocks'), {
+  constructor(directory: string) {
+    this.primary = new ReplicatedPrimary(join(directory, 'kvrocks'), {
       name: 'kvrocks',
       args: (primaryPort) => [
         ...['--log-dir', 'stdout', '--rocksdb.write_options.sync', 'yes'],

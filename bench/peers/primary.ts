@@ -23,9 +23,9 @@ export class ReplicatedPrimary {
   private readonly children: Child[] = [];
   private port = 0;
 
-  /** The servers' folders are `folderPrefix` with a number. */
+  /** The servers' folders are `directoryPrefix` with a number. */
   constructor(
-    private readonly folderPrefix: string,
+    private readonly directoryPrefix: string,
     private readonly program: Program,
   ) {}
 
@@ -51,9 +51,9 @@ export class ReplicatedPrimary {
     const offsets = Array.from({ length: 1 + REPLICAS }, (_, i) => i);
     this.port = await freePorts(offsets);
     for (const offset of offsets) {
-      const folder = `${this.folderPrefix}-${offset}`;
-      mkdirSync(folder);
-      const place = ['--port', `${this.port + offset}`, '--bind', '127.0.0.1', '--dir', folder];
+      const directory = `${this.directoryPrefix}-${offset}`;
+      mkdirSync(directory);
+      const place = ['--port', `${this.port + offset}`, '--bind', '127.0.0.1', '--dir', directory];
       const own = args(offset === 0 ? undefined : this.port);
       this.children.push(await Child.start(name, [...place, ...own], (said) => ready.test(said)));
     }

@@ -22,10 +22,10 @@ export class RedisServers implements Servers {
   private readonly primary: ReplicatedPrimary;
 
   constructor(
-    folder: string,
+    directory: string,
     private readonly sync: Sync,
   ) {
-    this.primary = new ReplicatedPrimary(join(folder, `redis-${sync}`), {
+    this.primary = new ReplicatedPrimary(join(directory, `redis-${sync}`), {
       name: 'redis-server',
       args: (primaryPort) => [
         ...['--save', '', '--appendonly', 'yes', '--appendfsync', sync],

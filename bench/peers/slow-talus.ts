@@ -60,9 +60,9 @@ export class SlowTalus extends TalusServers {
     const args = [PROXIES, JSON.stringify(links)];
     this.proxies = await Child.start(process.execPath, args, (said) => said.includes('ready'));
     for (const [at, link] of links.entries()) {
-      const folder = join(cluster.dataDir, `node-${at + 1}`);
-      mkdirSync(folder, { recursive: true });
-      writeFileSync(join(folder, 'node.yaml'), `advertise-peer-port: ${link.port}\n`);
+      const directory = join(cluster.dataDir, `node-${at + 1}`);
+      mkdirSync(directory, { recursive: true });
+      writeFileSync(join(directory, 'node.yaml'), `advertise-peer-port: ${link.port}\n`);
     }
   }
 

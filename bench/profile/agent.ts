@@ -48,15 +48,15 @@ const CPU_SAMPLE_US = 500;
 const HEAP_SAMPLE_BYTES = 16_384;
 const LAG_LOOK_MS = 2;
 
-const folder = process.env.TALUS_PROFILE_DIR;
-if (folder !== undefined && process.argv[2] === 'node') listen(folder, nodeName());
+const directory = process.env.TALUS_PROFILE_DIR;
+if (directory !== undefined && process.argv[2] === 'node') listen(directory, nodeName());
 
 /** Its folder is called as it is. */
 function nodeName(): string {
   return basename(dirname(process.argv[process.argv.indexOf('--config') + 1] ?? ''));
 }
 
-function listen(folder: string, name: string): void {
+function listen(directory: string, name: string): void {
   const session = new Session();
   session.connect();
   const begin: Readonly<Record<string, (session: Session) => End>> = {
@@ -75,7 +75,7 @@ function listen(folder: string, name: string): void {
     const ended = end();
     end = undefined;
     void ended.then((window) => {
-      const file = join(folder, `${name}-${window.kind}.json`);
+      const file = join(directory, `${name}-${window.kind}.json`);
       writeFileSync(`${file}.part`, JSON.stringify(window));
       renameSync(`${file}.part`, file);
     });

@@ -23,7 +23,7 @@ export interface AppendTransaction {
 
 interface Edge {
   readonly to: Node;
-  readonly why: string;
+  readonly reason: string;
 }
 
 interface Node {
@@ -109,8 +109,8 @@ function wholeFaults(
   });
 }
 
-function link(from: Node | undefined, to: Node | undefined, why: string): void {
-  if (from !== undefined && to !== undefined && from !== to) from.edges.push({ to, why });
+function link(from: Node | undefined, to: Node | undefined, reason: string): void {
+  if (from !== undefined && to !== undefined && from !== to) from.edges.push({ to, reason });
 }
 
 /** A chain of moments, one for each end, in place of an edge for each pair. */
@@ -199,7 +199,7 @@ function wayTo(
 }
 
 function described(circle: readonly Edge[]): string {
-  const steps = circle.flatMap(({ to, why }) => [why && `  ${why}`, to.transaction?.label ?? '']);
+  const steps = circle.flatMap(({ to, reason }) => [reason && `  ${reason}`, to.transaction?.label ?? '']);
   const lines = [circle.at(-1)!.to.transaction!.label, ...steps].filter((line) => line !== '');
   return `no order explains these transactions:\n${lines.join('\n')}`;
 }

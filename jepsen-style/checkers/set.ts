@@ -55,8 +55,8 @@ function problemOf(key: string, { written, reads }: Element): string | undefined
   const certainFrom = seen.reduce((least, read) => Math.min(least, read.end), acknowledgedAt);
   const missing = reads.find((read) => read.output === null && read.start > certainFrom);
   if (!missing) return undefined;
-  const why = certainFrom === acknowledgedAt ? 'acknowledged' : 'seen';
-  return `lost: ${key} ${why} at ${certainFrom}, absent through node ${missing.node} [${missing.start}..${missing.end}]`;
+  const reason = certainFrom === acknowledgedAt ? 'acknowledged' : 'seen';
+  return `lost: ${key} ${reason} at ${certainFrom}, absent through node ${missing.node} [${missing.start}..${missing.end}]`;
 }
 
 function count(

@@ -10,28 +10,28 @@ import { FEATURE_LEVEL } from '../cluster/features.js';
 import type { Topology } from '../cluster/topology.js';
 import {
   IDENTITY_FILE,
-  identityRow,
-  readDataFolder,
-  TOPOLOGY_CHANGES_FOLDER,
+  readDataDirectory,
+  TOPOLOGY_CHANGES_DIRECTORY,
   TOPOLOGY_FILE,
+  toStoredIdentity,
 } from '../node/identity/data-directory.js';
 import { writeJson } from '../node/identity/json-files.js';
 import { readTopology } from '../node/topology/topology-file.js';
-import { withNewManager } from '../pm/initial-metadata.js';
+import { withNewManagerTable } from '../pm/initial-metadata.js';
 import type { NodeAddress } from '../rpc/placement/topology-wire.js';
-import { refuseLiveOwner } from '../runtime/directory-lock.js';
+import { rejectIfDirectoryLocked } from '../runtime/directory-lock.js';
 import { nodeFiles } from '../storage/node-files.js';
 
 const NODE_DIRECTORY = 'node-1';
 const PM_DIRECTORY = 'pm-1';
 /** These entries are rewritten, or belong to `talus start`. */
-const NOT_MOVED = [IDENTITY_FILE, TOPOLOGY_FILE, TOPOLOGY_CHANGES_FOLDER, 'node.yaml', 'pid'];
+const NOT_MOVED = [IDENTITY_FILE, TOPOLOGY_FILE, TOPOLOGY_CHANGES_DIRECTORY, 'node.yaml', 'pid'];
 
 /** Returns the topology of the restored cluster. Changes nothing, and rejects if the cluster is running or has gained further nodes. */
 export async function readRestoredTopology(directory: string): Promise<Topology> {
-  for (const name of [NODE_DIRECTORY, PM_DIRECTORY]) await refuseLiveOwner(join(directory, name));
+  for (const name of [NODE_DIRECTORY, PM_DIRECTORY]) await rejectIfDirectoryLocked(join(directory, name));
   const source = join(directory, NODE_DIRECTORY);
-  await readDataFolder(nodeFiles(source), source, NODE_DIRECTORY);
+  await readDataDirectory(nodeFiles(source), source, NODE_DIRECTORY);
   const topology = await readTopology(nodeFiles(source));
   if (topology?.nodes.length === 1) return topology;
   throw new Error(
@@ -45,12 +45,16 @@ export async function adoptRestoredCluster(directory: string, address: NodeAddre
   const files = nodeFiles(directory);
   const { nodeId, boot } = restored.nodes[0]!;
   const nodes = [{ nodeId, ...address, ...(boot && { boot }) }];
-  const topology = withNewManager({ ...restored, nodes, featureLevel: FEATURE_LEVEL }, nodeId);
+  const topology = withNewManagerTable({ ...restored, nodes, featureLevel: FEATURE_LEVEL }, nodeId);
   for (const name of await readdir(source))
     if (!NOT_MOVED.includes(name)) await rename(join(source, name), join(directory, name));
-  await files.syncFolder(NODE_DIRECTORY);
+  await files.syncDirectory(NODE_DIRECTORY);
   await writeJson(files, TOPOLOGY_FILE, topology);
-  await writeJson(files, IDENTITY_FILE, identityRow({ clusterId: restored.clusterId, nodeId }, address.name));
+  await writeJson(
+    files,
+    IDENTITY_FILE,
+    toStoredIdentity({ clusterId: restored.clusterId, nodeId }, address.name),
+  );
   for (const name of [NODE_DIRECTORY, PM_DIRECTORY, 'cluster-token'])
     await rm(join(directory, name), { recursive: true, force: true });
 }

@@ -16,15 +16,15 @@ import { type Env, pause } from '../runtime/env.js';
 import { maxOf, minOf } from '../util/lists.js';
 import type { ClusterSource } from './cluster-source.js';
 import {
-  type KeptLog,
-  type KeptSlot,
-  type KeptState,
+  type BackupLogRange,
+  type BackupSlot,
+  type BackupSnapshot,
+  decodeSnapshotMeta,
+  type Extent,
   type Manifest,
-  metaOf,
-  type Note,
-  newestManifest,
-  type Piece,
-  trimmed,
+  readLatestManifest,
+  trimSlotBefore,
+  type WarningCallback,
   writeManifest,
 } from './manifest.js';
 import { PackWriter, removeAbandoned } from './packs.js';
@@ -39,7 +39,7 @@ export interface BackupRequest {
   /** Reads every slot's state anew. */
   readonly isFull: boolean;
   readonly progress: (done: BackupProgress) => void;
-  readonly note: Note;
+  readonly note: WarningCallback;
 }
 
 export interface BackupProgress {
@@ -53,31 +53,31 @@ export interface BackupResult extends BackupProgress {
   readonly throughMs: number;
 }
 
-const SLOTS_AT_ONCE = 4;
+const SLOT_CONCURRENCY = 4;
 /** A log that is this many times larger than its state takes longer to restore than a new state takes to read. */
-const LOG_TO_STATE_MAX = 2;
+const LOG_TO_SNAPSHOT_RATIO_MAX = 2;
 const LOG_BYTES_MIN = 64 * 1024 * 1024;
 /** Pieces of a slot's log. Every manifest names each of them until the next state. */
-const LOGS_MAX = 1000;
+const LOG_RANGES_MAX = 1000;
 
-const FOLLOW_MS = 2000;
-const NO_STATE: KeptState = { usableFromMs: 0, settledIndex: 0, meta: '', rows: [] };
+const POLL_INTERVAL_MS = 2000;
+const EMPTY_SNAPSHOT: BackupSnapshot = { usableFromMs: 0, settledIndex: 0, meta: '', rows: [] };
 
-interface ReadLog {
-  readonly slot: KeptSlot;
+interface LogReadResult {
+  readonly slot: BackupSlot;
   readonly throughMs: number;
   readonly nowMs: number;
 }
 
 const ATTEMPTS_MAX = 5;
 /** How long the run waits for slots that are being split or merged. */
-const REST_MS_MAX = 60_000;
+const SPLIT_MERGE_WAIT_MS_MAX = 60_000;
 
 export function backUp(request: BackupRequest): Promise<BackupResult> {
-  return new BackupRun(request).run();
+  return new BackupJob(request).run();
 }
 
-class BackupRun {
+class BackupJob {
   /** Writes the packs of the present attempt. */
   private packs: PackWriter;
   private slots = 0;
@@ -92,12 +92,12 @@ class BackupRun {
     const { env, store } = this.request;
     await removeAbandoned(store, env.wallMs());
     for (let attempt = 1; ; attempt++) {
-      const topology = await this.topologyAtRest();
+      const topology = await this.waitForStableTopology();
       this.packs = new PackWriter(store, env);
-      const result = await this.runOnce(topology).catch(async (why: unknown) => {
+      const result = await this.attemptBackup(topology).catch(async (error: unknown) => {
         // A later run finds by its mark what can't be removed now.
         await this.packs.discard().catch(() => {});
-        throw why;
+        throw error;
       });
       if (result !== undefined) return result;
       await this.packs.discard();
@@ -106,129 +106,134 @@ class BackupRun {
     }
   }
 
-  private async topologyAtRest(): Promise<Topology> {
+  private async waitForStableTopology(): Promise<Topology> {
     const { env, source, tables } = this.request;
-    const untilMs = env.monotonicMs() + REST_MS_MAX;
+    const deadlineMs = env.monotonicMs() + SPLIT_MERGE_WAIT_MS_MAX;
     for (;;) {
-      const topology = only(await source.topology(), tables);
-      if (!isChanging(topology)) return topology;
-      if (env.monotonicMs() >= untilMs)
+      const topology = selectTables(await source.topology(), tables);
+      if (!hasPendingSplitOrMerge(topology)) return topology;
+      if (env.monotonicMs() >= deadlineMs)
         throw new Error('slots are being split or merged: talus operation list shows how far that is');
-      await pause(env, FOLLOW_MS);
+      await pause(env, POLL_INTERVAL_MS);
     }
   }
 
-  private async runOnce(topology: Topology): Promise<BackupResult | undefined> {
+  private async attemptBackup(topology: Topology): Promise<BackupResult | undefined> {
     const { source, store, tables, note } = this.request;
     this.slotsDone = 0;
-    const before = await newestManifest(store, note);
-    if (before !== undefined && before.topology.clusterId !== topology.clusterId)
-      throw new Error(`there are backups of another cluster already, ${before.topology.clusterId}`);
-    const isSame = before !== undefined && slotsOf(before.topology) === slotsOf(topology);
-    const known = new Map(isSame ? before.slots.map((slot) => [slot.groupId, slot]) : []);
+    const previous = await readLatestManifest(store, note);
+    if (previous !== undefined && previous.topology.clusterId !== topology.clusterId)
+      throw new Error(`there are backups of another cluster already, ${previous.topology.clusterId}`);
+    const hasSameLayout = previous !== undefined && slotLayout(previous.topology) === slotLayout(topology);
+    const known = new Map(hasSameLayout ? previous.slots.map((slot) => [slot.groupId, slot]) : []);
     const groups = topology.tables.flatMap((table) => table.groups);
     this.slots = groups.length;
-    const begun = await this.each(groups, (group) => this.begin(group, known.get(group.groupId)));
-    const settled = await this.each(groups, (group, at) => this.readOn(group, begun[at]!.slot));
-    const usableFromMs = maxOf(settled.map(({ nowMs }) => nowMs));
-    const ended = await this.each(groups, async (group, at) => {
-      const { slot } = await this.readOn(group, settled[at]!.slot);
-      const settledIndex = lastOf(settled[at]!.slot);
-      const isNew = begun[at]!.hasNewState;
-      const states = slot.states.map((state, of) =>
-        isNew && of === slot.states.length - 1 ? { ...state, usableFromMs, settledIndex } : state,
+    const bases = await this.mapGroups(groups, (group) =>
+      this.ensureSnapshot(group, known.get(group.groupId)),
+    );
+    const firstPass = await this.mapGroups(groups, (group, at) => this.readLogToEnd(group, bases[at]!.slot));
+    const usableFromMs = maxOf(firstPass.map(({ nowMs }) => nowMs));
+    const secondPass = await this.mapGroups(groups, async (group, at) => {
+      const { slot } = await this.readLogToEnd(group, firstPass[at]!.slot);
+      const settledIndex = lastStoredIndex(firstPass[at]!.slot);
+      const isNew = bases[at]!.hasNewSnapshot;
+      const states = slot.states.map((state, index) =>
+        isNew && index === slot.states.length - 1 ? { ...state, usableFromMs, settledIndex } : state,
       );
       this.slotsDone++;
-      this.tell();
+      this.reportProgress();
       // Earlier times are restored from the manifests of earlier runs.
-      return trimmed({ ...slot, states, settledIndex }, before?.throughMs ?? 0);
+      return trimSlotBefore({ ...slot, states, settledIndex }, previous?.throughMs ?? 0);
     });
-    const after = only(await source.topology(), tables);
-    if (isChanging(after) || slotsOf(after) !== slotsOf(topology)) return undefined;
+    const topologyAfter = selectTables(await source.topology(), tables);
+    if (hasPendingSplitOrMerge(topologyAfter) || slotLayout(topologyAfter) !== slotLayout(topology))
+      return undefined;
     await this.packs.finish();
-    const throughMs = minOf(settled.map((one) => one.throughMs));
-    const manifest: Manifest = { format: 1, throughMs, topology, slots: ended };
+    const throughMs = minOf(firstPass.map((result) => result.throughMs));
+    const manifest: Manifest = { format: 1, throughMs, topology, slots: secondPass };
     await writeManifest(store, manifest);
     return { throughMs, ...this.progress };
   }
 
   /** The slot with a state to go on from, new or known. */
-  private async begin(
+  private async ensureSnapshot(
     group: GroupInfo,
-    known: KeptSlot | undefined,
-  ): Promise<{ readonly slot: KeptSlot; readonly hasNewState: boolean }> {
-    const slot = known && (await this.continued(group, known));
-    if (slot !== undefined && !this.request.isFull && !isLogLarge(slot)) return { slot, hasNewState: false };
-    return { slot: await this.withNewState(group, slot), hasNewState: true };
+    known: BackupSlot | undefined,
+  ): Promise<{ readonly slot: BackupSlot; readonly hasNewSnapshot: boolean }> {
+    const slot = known && (await this.tryExtendLog(group, known));
+    if (slot !== undefined && !this.request.isFull && !isLogLarge(slot))
+      return { slot, hasNewSnapshot: false };
+    return { slot: await this.addSnapshot(group, slot), hasNewSnapshot: true };
   }
 
   /** Undefined when the node has freed a part of the log that the store doesn't have. */
-  private async continued(group: GroupInfo, known: KeptSlot): Promise<KeptSlot | undefined> {
+  private async tryExtendLog(group: GroupInfo, known: BackupSlot): Promise<BackupSlot | undefined> {
     try {
-      return (await this.readOn(group, known)).slot;
-    } catch (why) {
-      if (why instanceof NotReadable) return undefined;
-      throw why;
+      return (await this.readLogToEnd(group, known)).slot;
+    } catch (error) {
+      if (error instanceof NotReadable) return undefined;
+      throw error;
     }
   }
 
   /** Reads the log beside a state that takes long: the node frees the log meanwhile. With a known log earlier times stay restorable. */
-  private async withNewState(group: GroupInfo, known: KeptSlot | undefined): Promise<KeptSlot> {
+  private async addSnapshot(group: GroupInfo, known: BackupSlot | undefined): Promise<BackupSlot> {
     let slot = known;
-    let isOver = false;
-    const reading = this.readState(group, (meta) => {
-      slot ??= { groupId: group.groupId, states: [{ ...NO_STATE, meta }], log: [], settledIndex: 0 };
+    let isSnapshotDone = false;
+    const reading = this.readSnapshot(group, (meta) => {
+      slot ??= { groupId: group.groupId, states: [{ ...EMPTY_SNAPSHOT, meta }], log: [], settledIndex: 0 };
     }).finally(() => {
-      isOver = true;
+      isSnapshotDone = true;
     });
-    const following = async (): Promise<void> => {
+    const tailLog = async (): Promise<void> => {
       for (;;) {
-        await Promise.race([pause(this.request.env, FOLLOW_MS), reading]);
-        if (isOver) return;
-        if (slot !== undefined) slot = (await this.readOn(group, slot)).slot;
+        await Promise.race([pause(this.request.env, POLL_INTERVAL_MS), reading]);
+        if (isSnapshotDone) return;
+        if (slot !== undefined) slot = (await this.readLogToEnd(group, slot)).slot;
       }
     };
-    const [state] = await Promise.all([reading, following()]);
+    const [state] = await Promise.all([reading, tailLog()]);
     const { groupId } = group;
     const log = slot?.log ?? [];
     // The state came from another leader in the end, which had an older one.
-    const hasHole = known === undefined && (log[0]?.first ?? 0) > (metaOf(state)?.appliedIndex ?? 0) + 1;
+    const hasGap =
+      known === undefined && (log[0]?.first ?? 0) > (decodeSnapshotMeta(state)?.appliedIndex ?? 0) + 1;
     return {
       ...{ groupId, settledIndex: 0 },
-      ...{ states: [...(known?.states ?? []), state], log: hasHole ? [] : log },
+      ...{ states: [...(known?.states ?? []), state], log: hasGap ? [] : log },
     };
   }
 
-  private readState(group: GroupInfo, began: (meta: string) => void): Promise<KeptState> {
-    return this.request.source.fromLeader(group, async (slots) => {
-      const rows: Piece[] = [];
+  private readSnapshot(group: GroupInfo, onMeta: (meta: string) => void): Promise<BackupSnapshot> {
+    return this.request.source.readFromLeader(group, async (slots) => {
+      const rows: Extent[] = [];
       let meta = '';
       for await (const part of slots.readState(group.groupId)) {
         if (part.meta?.length) {
           meta = part.meta.toString('base64');
-          began(meta);
+          onMeta(meta);
         }
         if (part.rows?.length) rows.push(await this.packs.add(part.rows));
-        this.tell();
+        this.reportProgress();
       }
-      return { ...NO_STATE, meta, rows };
+      return { ...EMPTY_SNAPSHOT, meta, rows };
     });
   }
 
   /** Reads the slot's log to its present end. */
-  private readOn(group: GroupInfo, slot: KeptSlot): Promise<ReadLog> {
-    const after = lastOf(slot);
-    return this.request.source.fromLeader(group, async (slots) => {
-      const entries: Piece[] = [];
+  private readLogToEnd(group: GroupInfo, slot: BackupSlot): Promise<LogReadResult> {
+    const afterIndex = lastStoredIndex(slot);
+    return this.request.source.readFromLeader(group, async (slots) => {
+      const entries: Extent[] = [];
       const end = { last: 0, throughMs: 0, nowMs: 0 };
-      for await (const part of slots.readLog(group.groupId, after)) {
+      for await (const part of slots.readLog(group.groupId, afterIndex)) {
         if (part.lastIndex)
           Object.assign(end, { last: part.lastIndex, throughMs: part.throughMs, nowMs: part.nowMs });
         if (part.entries?.length) entries.push(await this.packs.add(part.entries));
-        this.tell();
+        this.reportProgress();
       }
-      const log: KeptLog[] = [...slot.log];
-      if (end.last > after) log.push({ first: after + 1, last: end.last, entries });
+      const log: BackupLogRange[] = [...slot.log];
+      if (end.last > afterIndex) log.push({ first: afterIndex + 1, last: end.last, entries });
       return { slot: { ...slot, log }, throughMs: end.throughMs, nowMs: end.nowMs };
     });
   }
@@ -237,12 +242,12 @@ class BackupRun {
     return { slots: this.slots, slotsDone: this.slotsDone, bytes: this.packs.bytes };
   }
 
-  private tell(): void {
+  private reportProgress(): void {
     this.request.progress(this.progress);
   }
 
   /** Runs `read` for each group, some at a time. Results are in the order of the groups. */
-  private async each<Result>(
+  private async mapGroups<Result>(
     groups: readonly GroupInfo[],
     work: (group: GroupInfo, at: number) => Promise<Result>,
   ): Promise<Result[]> {
@@ -251,40 +256,44 @@ class BackupRun {
     const worker = async (): Promise<void> => {
       for (let at = next++; at < groups.length; at = next++) results[at] = await work(groups[at]!, at);
     };
-    await Promise.all(Array.from({ length: SLOTS_AT_ONCE }, worker));
+    await Promise.all(Array.from({ length: SLOT_CONCURRENCY }, worker));
     return results;
   }
 }
 
 /** The last entry that the store has, in a state or in the log. */
-function lastOf({ states, log }: KeptSlot): number {
-  const ofState = metaOf(states.at(-1)!)?.appliedIndex ?? 0;
-  return log.at(-1)?.last ?? ofState;
+function lastStoredIndex({ states, log }: BackupSlot): number {
+  const snapshotIndex = decodeSnapshotMeta(states.at(-1)!)?.appliedIndex ?? 0;
+  return log.at(-1)?.last ?? snapshotIndex;
 }
 
-function isLogLarge({ states, log }: KeptSlot): boolean {
+function isLogLarge({ states, log }: BackupSlot): boolean {
   const newest = states.at(-1)!;
-  const after = metaOf(newest)?.appliedIndex ?? 0;
-  const sum = (pieces: readonly Piece[]): number => pieces.reduce((bytes, piece) => bytes + piece.bytes, 0);
-  const behind = log.filter(({ last }) => last > after);
-  const logBytes = behind.reduce((bytes, { entries }) => bytes + sum(entries), 0);
-  return behind.length > LOGS_MAX || logBytes > Math.max(LOG_BYTES_MIN, LOG_TO_STATE_MAX * sum(newest.rows));
+  const snapshotIndex = decodeSnapshotMeta(newest)?.appliedIndex ?? 0;
+  const sum = (extents: readonly Extent[]): number =>
+    extents.reduce((bytes, extent) => bytes + extent.bytes, 0);
+  const sinceSnapshot = log.filter(({ last }) => last > snapshotIndex);
+  const logBytes = sinceSnapshot.reduce((bytes, { entries }) => bytes + sum(entries), 0);
+  return (
+    sinceSnapshot.length > LOG_RANGES_MAX ||
+    logBytes > Math.max(LOG_BYTES_MIN, LOG_TO_SNAPSHOT_RATIO_MAX * sum(newest.rows))
+  );
 }
 
 /** The topology with these tables only, and without the manager's: a restored cluster has its own. */
-function only(whole: Topology, names: readonly string[]): Topology {
-  const topology = { ...whole, tables: userTables(whole.tables) };
+function selectTables(full: Topology, names: readonly string[]): Topology {
+  const topology = { ...full, tables: userTables(full.tables) };
   if (names.length === 0) return topology;
   const missing = names.find((name) => !topology.tables.some((table) => table.name === name));
   if (missing !== undefined) throw new Error(`there is no table ${JSON.stringify(missing)}`);
   return { ...topology, tables: topology.tables.filter(({ name }) => names.includes(name)) };
 }
 
-function isChanging({ tables }: Topology): boolean {
+function hasPendingSplitOrMerge({ tables }: Topology): boolean {
   return tables.some(({ cuts = [], merges = [] }) => cuts.length + merges.length > 0);
 }
 
 /** Which groups have which keys. */
-function slotsOf({ tables }: Topology): string {
+function slotLayout({ tables }: Topology): string {
   return JSON.stringify(tables.map(({ groups, starts }) => [starts, groups.map(({ groupId }) => groupId)]));
 }

@@ -3,19 +3,19 @@
  */
 import { status } from '@grpc/grpc-js';
 import type { GroupInfo, NodeInfo, Topology } from '../cluster/topology.js';
-import { newestOf } from '../pm/initial-metadata.js';
-import { callFailure } from '../rpc/grpc/grpc-client.js';
+import { newestTopology } from '../pm/initial-metadata.js';
+import { grpcErrorMessage } from '../rpc/grpc/grpc-client.js';
 import { hostPort, type Security } from '../rpc/security/credentials.js';
-import { NotReadable, RemoteSlots } from '../rpc/services/backup-service.js';
-import { topologyAt } from '../rpc/services/topology-service.js';
+import { NotReadable, RemoteSlotReader } from '../rpc/services/backup-service.js';
+import { fetchTopology } from '../rpc/services/topology-service.js';
 import { type Env, pause } from '../runtime/env.js';
 
 /** A slot that has no leader for this long ends the backup. What earlier runs have saved stays. */
-const LEADER_MS_MAX = 60_000;
+const LEADER_WAIT_MS_MAX = 60_000;
 const RETRY_MS = 200;
 
 export class ClusterSource {
-  private readonly nodes = new Map<string, RemoteSlots>();
+  private readonly clients = new Map<string, RemoteSlotReader>();
   /** Where each group was last read. */
   private readonly leaders = new Map<number, string>();
 
@@ -28,59 +28,61 @@ export class ClusterSource {
 
   /** The newest topology that any node knows. */
   async topology(): Promise<Topology> {
-    const asked = this.addresses.map((address) => topologyAt(address, this.security, this.env));
-    const answers = await Promise.allSettled(asked);
-    const known = answers.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : []));
-    if (known.length > 0) return newestOf(known);
-    const [why] = answers.flatMap((answer) => (answer.status === 'rejected' ? [answer.reason] : []));
-    throw new Error(whyNone(this.addresses, why));
+    const requests = this.addresses.map((address) => fetchTopology(address, this.security, this.env));
+    const results = await Promise.allSettled(requests);
+    const topologies = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
+    if (topologies.length > 0) return newestTopology(topologies);
+    const [error] = results.flatMap((result) => (result.status === 'rejected' ? [result.reason] : []));
+    throw new Error(explainUnreachable(this.addresses, error));
   }
 
   /** Runs `read` at the slot's leader. While it has none, or the connection breaks, `read` begins anew, maybe at another node. */
-  async fromLeader<Result>(
+  async readFromLeader<Result>(
     { groupId }: GroupInfo,
-    read: (slots: RemoteSlots) => Promise<Result>,
+    read: (slots: RemoteSlotReader) => Promise<Result>,
   ): Promise<Result> {
-    const deadlineMs = this.env.monotonicMs() + LEADER_MS_MAX;
+    const deadlineMs = this.env.monotonicMs() + LEADER_WAIT_MS_MAX;
     for (;;) {
-      const known = this.leaders.get(groupId);
-      const order =
-        known === undefined ? this.addresses : [known, ...this.addresses.filter((one) => one !== known)];
-      let why = new Error('there is no node to read from');
-      for (const address of order) {
+      const lastLeader = this.leaders.get(groupId);
+      const candidates =
+        lastLeader === undefined
+          ? this.addresses
+          : [lastLeader, ...this.addresses.filter((address) => address !== lastLeader)];
+      let error = new Error('there is no node to read from');
+      for (const address of candidates) {
         try {
-          const result = await read(this.at(address));
+          const result = await read(this.clientFor(address));
           this.leaders.set(groupId, address);
           return result;
         } catch (thrown) {
           // An error of the backup's store would be the same with any other node.
-          if (!(thrown instanceof NotReadable) || thrown.why === 'gone') throw thrown;
-          why = thrown;
+          if (!(thrown instanceof NotReadable) || thrown.reason === 'gone') throw thrown;
+          error = thrown;
         }
       }
-      if (this.env.monotonicMs() >= deadlineMs) throw why;
+      if (this.env.monotonicMs() >= deadlineMs) throw error;
       await pause(this.env, RETRY_MS);
     }
   }
 
   close(): void {
-    for (const slots of this.nodes.values()) slots.close();
+    for (const slots of this.clients.values()) slots.close();
   }
 
-  private at(address: string): RemoteSlots {
-    const slots = this.nodes.get(address) ?? new RemoteSlots(address, this.security);
-    this.nodes.set(address, slots);
+  private clientFor(address: string): RemoteSlotReader {
+    const slots = this.clients.get(address) ?? new RemoteSlotReader(address, this.security);
+    this.clients.set(address, slots);
     return slots;
   }
 }
 
-function whyNone(addresses: readonly string[], why: unknown): string {
+function explainUnreachable(addresses: readonly string[], error: unknown): string {
   if (addresses.length === 0) return 'no node of the cluster is up';
-  if ((why as { readonly code?: number }).code === status.UNAUTHENTICATED)
+  if ((error as { readonly code?: number }).code === status.UNAUTHENTICATED)
     return 'the nodes want the cluster token: name its file with --cluster-token-file';
-  return `no node answers at ${addresses.join(', ')}: ${callFailure(why)}`;
+  return `no node answers at ${addresses.join(', ')}: ${grpcErrorMessage(error)}`;
 }
 
-export function peerAddressOf({ host, peerPort }: Pick<NodeInfo, 'host' | 'peerPort'>): string {
+export function peerAddress({ host, peerPort }: Pick<NodeInfo, 'host' | 'peerPort'>): string {
   return hostPort(host, peerPort);
 }

@@ -8,46 +8,51 @@
  */
 import { decodeEntry } from '../slot/model/log-entry.js';
 
-export interface UnitStep {
+export interface TxnLogRecord {
   readonly groupId: number;
   readonly index: number;
   readonly kind: 'lock' | 'commit' | 'finish';
-  readonly unit: string;
+  readonly txnId: string;
 }
 
 /** The steps of units that an entry of the log holds. */
-export function* unitSteps(groupId: number, index: number, data: Buffer): Iterable<UnitStep> {
-  for (const group of decodeEntry(data).groups) {
-    if (group.kind !== 'step') continue;
-    const { step } = group;
-    if (step.kind === 'lock' || step.kind === 'commit' || step.kind === 'finish')
-      yield { groupId, index, kind: step.kind, unit: step.unit };
+export function* extractTxnRecords(groupId: number, index: number, data: Buffer): Iterable<TxnLogRecord> {
+  for (const body of decodeEntry(data).bodies) {
+    if (body.kind !== 'step') continue;
+    const { command } = body;
+    if (command.kind === 'lock' || command.kind === 'commit' || command.kind === 'finish')
+      yield { groupId, index, kind: command.kind, txnId: command.txnId };
   }
 }
 
 /** `cut` has the last entry of each group, `steps` all steps that may lie on the other side of it than the rest of their unit. */
-export function closedCut(cut: ReadonlyMap<number, number>, steps: readonly UnitStep[]): Map<number, number> {
-  const closed = new Map(cut);
-  const byUnit = new Map<string, UnitStep[]>();
-  for (const step of steps) {
-    const known = byUnit.get(step.unit);
-    if (known === undefined) byUnit.set(step.unit, [step]);
-    else known.push(step);
+export function extendToConsistentCut(
+  lastIndexes: ReadonlyMap<number, number>,
+  records: readonly TxnLogRecord[],
+): Map<number, number> {
+  const extended = new Map(lastIndexes);
+  const byTxn = new Map<string, TxnLogRecord[]>();
+  for (const record of records) {
+    const known = byTxn.get(record.txnId);
+    if (known === undefined) byTxn.set(record.txnId, [record]);
+    else known.push(record);
   }
-  const isIn = ({ groupId, index }: UnitStep): boolean => index <= (closed.get(groupId) ?? 0);
+  const isIncluded = ({ groupId, index }: TxnLogRecord): boolean => index <= (extended.get(groupId) ?? 0);
   for (let hasChanged = true; hasChanged; ) {
     hasChanged = false;
-    for (const own of byUnit.values()) {
-      const needed = new Set<UnitStep['kind']>();
-      if (own.some((step) => step.kind === 'finish' && isIn(step))) needed.add('commit');
-      if (own.some((step) => step.kind === 'commit' && (needed.has('commit') || isIn(step))))
+    for (const txnRecords of byTxn.values()) {
+      const needed = new Set<TxnLogRecord['kind']>();
+      if (txnRecords.some((record) => record.kind === 'finish' && isIncluded(record))) needed.add('commit');
+      if (
+        txnRecords.some((record) => record.kind === 'commit' && (needed.has('commit') || isIncluded(record)))
+      )
         needed.add('lock');
-      for (const step of own) {
-        if (!needed.has(step.kind) || isIn(step)) continue;
-        closed.set(step.groupId, step.index);
+      for (const record of txnRecords) {
+        if (!needed.has(record.kind) || isIncluded(record)) continue;
+        extended.set(record.groupId, record.index);
         hasChanged = true;
       }
     }
   }
-  return closed;
+  return extended;
 }

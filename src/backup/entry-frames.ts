@@ -2,29 +2,32 @@
 import type { BinlogEntry } from '../storage/binlog/binlog.js';
 import { decodeEntries } from '../storage/binlog/record.js';
 
-const HEAD_BYTES = 4;
+const LENGTH_PREFIX_BYTES = 4;
 
-export class EntryFrames {
-  private parts: Buffer[] = [];
+export class EntryFrameDecoder {
+  private chunks: Buffer[] = [];
   private bytes = 0;
 
   /** The entries whose runs end with this piece. */
-  add(piece: Buffer): readonly BinlogEntry[] {
-    this.parts.push(piece);
-    this.bytes += piece.length;
-    const all = this.parts.length === 1 ? piece : Buffer.concat(this.parts, this.bytes);
+  add(chunk: Buffer): readonly BinlogEntry[] {
+    this.chunks.push(chunk);
+    this.bytes += chunk.length;
+    const buffered = this.chunks.length === 1 ? chunk : Buffer.concat(this.chunks, this.bytes);
     const entries: BinlogEntry[] = [];
     let at = 0;
-    for (let end = endOf(all, at); end <= all.length; end = endOf(all, at)) {
-      for (const entry of decodeEntries(all.subarray(at + HEAD_BYTES, end))) entries.push(entry);
+    for (let end = frameEnd(buffered, at); end <= buffered.length; end = frameEnd(buffered, at)) {
+      for (const entry of decodeEntries(buffered.subarray(at + LENGTH_PREFIX_BYTES, end)))
+        entries.push(entry);
       at = end;
     }
-    this.parts = [all.subarray(at)];
-    this.bytes = all.length - at;
+    this.chunks = [buffered.subarray(at)];
+    this.bytes = buffered.length - at;
     return entries;
   }
 }
 
-function endOf(bytes: Buffer, at: number): number {
-  return bytes.length - at < HEAD_BYTES ? Number.POSITIVE_INFINITY : at + HEAD_BYTES + bytes.readUInt32BE(at);
+function frameEnd(bytes: Buffer, at: number): number {
+  return bytes.length - at < LENGTH_PREFIX_BYTES
+    ? Number.POSITIVE_INFINITY
+    : at + LENGTH_PREFIX_BYTES + bytes.readUInt32BE(at);
 }

@@ -9,7 +9,7 @@ import { decodeMeta, type StateMeta } from '../slot/state/record-codec.js';
 import type { BackupStore } from './store.js';
 
 /** A part of a pack. */
-export interface Piece {
+export interface Extent {
   readonly pack: string;
   readonly at: number;
   readonly bytes: number;
@@ -17,29 +17,29 @@ export interface Piece {
   readonly checksum: number;
 }
 
-export interface KeptState {
+export interface BackupSnapshot {
   /** Earlier times can't be restored from this state: other slots may lack their parts of its units. */
   readonly usableFromMs: number;
   /** For the same reason the log must be restored at least up to this entry. */
   readonly settledIndex: number;
   /** The state's meta as in the engine, in base64; empty when the slot never had an entry. */
   readonly meta: string;
-  readonly rows: readonly Piece[];
+  readonly rows: readonly Extent[];
 }
 
 /** Runs of entries, each behind a u32 of its length. */
-export interface KeptLog {
+export interface BackupLogRange {
   readonly first: number;
   readonly last: number;
-  readonly entries: readonly Piece[];
+  readonly entries: readonly Extent[];
 }
 
-export interface KeptSlot {
+export interface BackupSlot {
   readonly groupId: number;
   /** Sorted by age, the oldest first. */
-  readonly states: readonly KeptState[];
+  readonly states: readonly BackupSnapshot[];
   /** Pieces of the log, without gaps between them. */
-  readonly log: readonly KeptLog[];
+  readonly log: readonly BackupLogRange[];
   /** The last entry to restore, unless a time is named. The log goes on behind it, as units over several slots may need more. */
   readonly settledIndex: number;
 }
@@ -49,90 +49,97 @@ export interface Manifest {
   /** The backup has everything that was acknowledged before this time. */
   readonly throughMs: number;
   readonly topology: Topology;
-  readonly slots: readonly KeptSlot[];
+  readonly slots: readonly BackupSlot[];
 }
 
-const RUNS = 'runs/';
-export const PACKS = 'packs/';
+const MANIFESTS_PREFIX = 'runs/';
+export const PACKS_PREFIX = 'packs/';
 
 export async function writeManifest(store: BackupStore, manifest: Manifest): Promise<void> {
   // Names order the runs. After the cluster's clock was set back, a run must still be named later than the runs before it.
-  const newestMs = throughOf((await namesOf(store)).at(-1) ?? '');
+  const newestMs = parseManifestTime((await listManifests(store)).at(-1) ?? '');
   const nameMs = newestMs > manifest.throughMs ? newestMs + 1 : manifest.throughMs;
   const name = new Date(nameMs).toISOString().replace(/:/g, '-');
-  await store.put(`${RUNS}${name}.json`, Buffer.from(JSON.stringify(manifest)));
+  await store.put(`${MANIFESTS_PREFIX}${name}.json`, Buffer.from(JSON.stringify(manifest)));
 }
 
 /** Called with a sentence for each thing that is left out. */
-export type Note = (text: string) => void;
+export type WarningCallback = (text: string) => void;
 
 /** The newest complete manifest. */
-export async function newestManifest(store: BackupStore, note: Note): Promise<Manifest | undefined> {
-  return firstWhole(store, (await namesOf(store)).reverse(), note);
+export async function readLatestManifest(
+  store: BackupStore,
+  note: WarningCallback,
+): Promise<Manifest | undefined> {
+  return readFirstValidManifest(store, (await listManifests(store)).reverse(), note);
 }
 
 /** The first manifest that has everything up to that time. */
-export async function manifestAt(
+export async function findManifestCovering(
   store: BackupStore,
   timeMs: number,
-  note: Note,
+  note: WarningCallback,
 ): Promise<Manifest | undefined> {
-  const names = (await namesOf(store)).filter((name) => throughOf(name) >= timeMs);
-  return firstWhole(store, names, note);
+  const names = (await listManifests(store)).filter((name) => parseManifestTime(name) >= timeMs);
+  return readFirstValidManifest(store, names, note);
 }
 
 /**
  * Removes runs that end before that time, except the newest, and the packs that only they name: a pack that the oldest run left doesn't name is
  * named by no later one either.
  */
-export async function forgetBefore(store: BackupStore, timeMs: number, note: Note): Promise<void> {
-  const names = await namesOf(store);
-  const old = names.slice(0, -1).filter((name) => throughOf(name) < timeMs);
-  if (old.length === 0) return;
-  const oldestKept = await firstWhole(store, names.slice(old.length), note);
-  if (oldestKept === undefined) return;
-  const used = packsOf(oldestKept);
-  for (const name of old) {
+export async function pruneBackupsBefore(
+  store: BackupStore,
+  timeMs: number,
+  note: WarningCallback,
+): Promise<void> {
+  const names = await listManifests(store);
+  const expired = names.slice(0, -1).filter((name) => parseManifestTime(name) < timeMs);
+  if (expired.length === 0) return;
+  const oldestRetained = await readFirstValidManifest(store, names.slice(expired.length), note);
+  if (oldestRetained === undefined) return;
+  const used = referencedPacks(oldestRetained);
+  for (const name of expired) {
     const manifest = await readManifest(store, name);
     // The manifest goes last: where this ends half-way, the next run finds the packs by it.
-    const packs = manifest === undefined ? [] : packsOf(manifest);
+    const packs = manifest === undefined ? [] : referencedPacks(manifest);
     for (const pack of packs) if (!used.has(pack)) await store.remove(pack);
     await store.remove(name);
   }
 }
 
-function packsOf({ slots }: Manifest): ReadonlySet<string> {
-  const pieces = slots.flatMap(({ states, log }) => [
+function referencedPacks({ slots }: Manifest): ReadonlySet<string> {
+  const extents = slots.flatMap(({ states, log }) => [
     ...states.flatMap(({ rows }) => rows),
     ...log.flatMap(({ entries }) => entries),
   ]);
-  return new Set(pieces.map(({ pack }) => pack));
+  return new Set(extents.map(({ pack }) => pack));
 }
 
 /** The slot without states, and log entries behind them, that only serve earlier times. */
-export function trimmed(slot: KeptSlot, timeMs: number): KeptSlot {
+export function trimSlotBefore(slot: BackupSlot, timeMs: number): BackupSlot {
   const first = slot.states.findLastIndex(({ usableFromMs }) => usableFromMs <= timeMs);
   if (first <= 0) return slot;
   const states = slot.states.slice(first);
-  const after = metaOf(states[0]!)?.appliedIndex ?? 0;
-  return { ...slot, states, log: slot.log.filter(({ last }) => last > after) };
+  const snapshotIndex = decodeSnapshotMeta(states[0]!)?.appliedIndex ?? 0;
+  return { ...slot, states, log: slot.log.filter(({ last }) => last > snapshotIndex) };
 }
 
 /** The time in a manifest's name; NaN when it is no manifest. */
-function throughOf(name: string): number {
+function parseManifestTime(name: string): number {
   const [, time = ''] = /^runs\/(.*)\.json$/.exec(name) ?? [];
   return Date.parse(time.replace(/T(\d+)-(\d+)-/, 'T$1:$2:'));
 }
 
 /** Names of manifests, oldest first. */
-async function namesOf(store: BackupStore): Promise<string[]> {
-  return (await store.list(RUNS)).filter((name) => !Number.isNaN(throughOf(name)));
+async function listManifests(store: BackupStore): Promise<string[]> {
+  return (await store.list(MANIFESTS_PREFIX)).filter((name) => !Number.isNaN(parseManifestTime(name)));
 }
 
-async function firstWhole(
+async function readFirstValidManifest(
   store: BackupStore,
   names: readonly string[],
-  note: Note,
+  note: WarningCallback,
 ): Promise<Manifest | undefined> {
   for (const name of names) {
     const manifest = await readManifest(store, name);
@@ -146,14 +153,14 @@ async function firstWhole(
 async function readManifest(store: BackupStore, name: string): Promise<Manifest | undefined> {
   const bytes = await store.get(name);
   if (bytes === undefined) throw new Error(`${name} has gone from the backup`);
-  const manifest = parsed(bytes.toString());
+  const manifest = tryParseManifest(bytes.toString());
   if (manifest === undefined) return undefined;
   if (manifest.format !== 1)
     throw new Error(`${name} is of format ${manifest.format}: a newer version of Talus wrote it`);
   return manifest;
 }
 
-function parsed(text: string): Manifest | undefined {
+function tryParseManifest(text: string): Manifest | undefined {
   try {
     return JSON.parse(text) as Manifest;
   } catch {
@@ -162,6 +169,6 @@ function parsed(text: string): Manifest | undefined {
 }
 
 /** The state's meta: the last entry of the log that it contains. */
-export function metaOf({ meta }: KeptState): StateMeta | undefined {
+export function decodeSnapshotMeta({ meta }: BackupSnapshot): StateMeta | undefined {
   return meta === '' ? undefined : decodeMeta(Buffer.from(meta, 'base64'));
 }

@@ -1,24 +1,24 @@
 /** A backup's place as users write it: a folder, or `s3://bucket/path` with AWS' own variables beside it. */
 
-import { filledPath } from '../runtime/config-parsing.js';
+import { expandPath } from '../runtime/config-parsing.js';
 import type { Env } from '../runtime/env.js';
-import { FolderStore } from './directory-store.js';
+import { DirectoryStore } from './directory-store.js';
 import { AwsCredentials } from './s3-credentials.js';
 import { S3Store } from './s3-store.js';
 import type { BackupStore } from './store.js';
 
-const S3 = /^s3:\/\/([^/]+)(?:\/(.*))?$/;
+const S3_URL = /^s3:\/\/([^/]+)(?:\/(.*))?$/;
 
-export function storeAt(where: string, env: Env): BackupStore {
-  if (!/^\w+:\/\//.test(where)) return new FolderStore(filledPath(where));
-  const [, bucket, path = ''] = S3.exec(where) ?? [];
+export function openBackupStore(location: string, env: Env): BackupStore {
+  if (!/^\w+:\/\//.test(location)) return new DirectoryStore(expandPath(location));
+  const [, bucket, path = ''] = S3_URL.exec(location) ?? [];
   if (bucket === undefined)
-    throw new Error(`${JSON.stringify(where)} is neither a folder nor s3://bucket/path`);
-  const folder = path.replace(/\/+$/, '');
+    throw new Error(`${JSON.stringify(location)} is neither a folder nor s3://bucket/path`);
+  const directory = path.replace(/\/+$/, '');
   return new S3Store(
     {
       bucket,
-      prefix: folder === '' ? '' : `${folder}/`,
+      prefix: directory === '' ? '' : `${directory}/`,
       endpoint: process.env.AWS_ENDPOINT_URL_S3 ?? process.env.AWS_ENDPOINT_URL,
     },
     new AwsCredentials(env),

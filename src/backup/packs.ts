@@ -7,93 +7,93 @@
  */
 import { crc32c } from '@node-rs/crc32';
 import type { Env } from '../runtime/env.js';
-import { PACKS, type Piece } from './manifest.js';
+import { type Extent, PACKS_PREFIX } from './manifest.js';
 import type { BackupStore } from './store.js';
 
 const PACK_BYTES = 8 * 1024 * 1024;
 /** Packs that are being sent. With this many `add` waits. */
-const UNDER_WAY_MAX = 4;
-const UNFINISHED = 'unfinished/';
-const RENEW_MS = 60 * 60_000;
-const ABANDONED_MS = 24 * RENEW_MS;
+const UPLOADS_IN_FLIGHT_MAX = 4;
+const MARKER_PREFIX = 'unfinished/';
+const MARKER_REFRESH_MS = 60 * 60_000;
+const ABANDONED_AFTER_MS = 24 * MARKER_REFRESH_MS;
 
 export class PackWriter {
   /** Bytes of all pieces. */
   bytes = 0;
-  private readonly run: string;
-  private number = 0;
-  private parts: Buffer[] = [];
-  private filled = 0;
-  private readonly underWay = new Set<Promise<void>>();
-  private markedAtMs = Number.NEGATIVE_INFINITY;
+  private readonly backupId: string;
+  private packNumber = 0;
+  private chunks: Buffer[] = [];
+  private bufferedBytes = 0;
+  private readonly uploads = new Set<Promise<void>>();
+  private markerTimeMs = Number.NEGATIVE_INFINITY;
 
   constructor(
     private readonly store: BackupStore,
     private readonly env: Pick<Env, 'random' | 'wallMs'>,
   ) {
     const { random } = env;
-    this.run = [random.u32(), random.u32()].map((word) => word.toString(16).padStart(8, '0')).join('');
+    this.backupId = [random.u32(), random.u32()].map((word) => word.toString(16).padStart(8, '0')).join('');
   }
 
   /** Answers the piece's place. The piece is in the store once `finish` has resolved. */
-  async add(bytes: Buffer): Promise<Piece> {
-    const piece = { pack: this.name, at: this.filled, bytes: bytes.length, checksum: crc32c(bytes) };
-    this.parts.push(bytes);
-    this.filled += bytes.length;
+  async add(bytes: Buffer): Promise<Extent> {
+    const extent = { pack: this.name, at: this.bufferedBytes, bytes: bytes.length, checksum: crc32c(bytes) };
+    this.chunks.push(bytes);
+    this.bufferedBytes += bytes.length;
     this.bytes += bytes.length;
-    if (this.filled >= PACK_BYTES) this.send();
-    while (this.underWay.size >= UNDER_WAY_MAX) await Promise.race(this.underWay);
-    return piece;
+    if (this.bufferedBytes >= PACK_BYTES) this.uploadPack();
+    while (this.uploads.size >= UPLOADS_IN_FLIGHT_MAX) await Promise.race(this.uploads);
+    return extent;
   }
 
   /** Once this has resolved, a manifest may name the packs. */
   async finish(): Promise<void> {
-    if (this.filled > 0) this.send();
-    await Promise.all(this.underWay);
-    if (this.number === 0) return;
-    await this.checkMark();
-    await this.store.remove(this.mark);
+    if (this.bufferedBytes > 0) this.uploadPack();
+    await Promise.all(this.uploads);
+    if (this.packNumber === 0) return;
+    await this.checkMarker();
+    await this.store.remove(this.markerName);
   }
 
   /** Removes the packs, as the run ends without a manifest. */
   async discard(): Promise<void> {
-    await Promise.allSettled(this.underWay);
-    if (this.number > 0) await removeRun(this.store, this.run);
+    await Promise.allSettled(this.uploads);
+    if (this.packNumber > 0) await removeBackupPacks(this.store, this.backupId);
   }
 
   private get name(): string {
-    return `${PACKS}${this.run}-${this.number}`;
+    return `${PACKS_PREFIX}${this.backupId}-${this.packNumber}`;
   }
 
-  private get mark(): string {
-    return UNFINISHED + this.run;
+  private get markerName(): string {
+    return MARKER_PREFIX + this.backupId;
   }
 
   private async put(name: string, bytes: Buffer): Promise<void> {
     const nowMs = this.env.wallMs();
-    if (nowMs - this.markedAtMs >= RENEW_MS) {
-      const isFirst = this.markedAtMs === Number.NEGATIVE_INFINITY;
-      this.markedAtMs = nowMs;
-      if (!isFirst) await this.checkMark();
-      await this.store.put(this.mark, Buffer.from(new Date(nowMs).toISOString()));
+    if (nowMs - this.markerTimeMs >= MARKER_REFRESH_MS) {
+      const isFirst = this.markerTimeMs === Number.NEGATIVE_INFINITY;
+      this.markerTimeMs = nowMs;
+      if (!isFirst) await this.checkMarker();
+      await this.store.put(this.markerName, Buffer.from(new Date(nowMs).toISOString()));
     }
     await this.store.put(name, bytes);
   }
 
-  private async checkMark(): Promise<void> {
-    if ((await this.store.get(this.mark)) === undefined)
+  private async checkMarker(): Promise<void> {
+    if ((await this.store.get(this.markerName)) === undefined)
       throw new Error('the backup stood still for a day, and another run has removed what it had written');
   }
 
-  private send(): void {
-    const sending = this.put(this.name, Buffer.concat(this.parts, this.filled));
-    this.number++;
-    this.parts = [];
-    this.filled = 0;
-    this.underWay.add(sending);
+  private uploadPack(): void {
+    const upload = this.put(this.name, Buffer.concat(this.chunks, this.bufferedBytes));
+    this.packNumber++;
+    this.chunks = [];
+    this.bufferedBytes = 0;
+    this.uploads.add(upload);
     // A failed one stays in the list: the next caller that waits gets its error.
-    sending.then(
-      () => this.underWay.delete(sending),
+    upload.then(
+      () => this.uploads.delete(upload),
       () => {},
     );
   }
@@ -101,16 +101,17 @@ export class PackWriter {
 
 /** Removes the packs of runs that were killed. */
 export async function removeAbandoned(store: BackupStore, nowMs: number): Promise<void> {
-  for (const mark of await store.list(UNFINISHED)) {
-    const markedAtMs = Date.parse(String(await store.get(mark)));
-    if (nowMs - markedAtMs >= ABANDONED_MS) await removeRun(store, mark.slice(UNFINISHED.length));
+  for (const markerName of await store.list(MARKER_PREFIX)) {
+    const markerTimeMs = Date.parse(String(await store.get(markerName)));
+    if (nowMs - markerTimeMs >= ABANDONED_AFTER_MS)
+      await removeBackupPacks(store, markerName.slice(MARKER_PREFIX.length));
   }
 }
 
 /** The mark goes first: a run that is alive after all finds it missing, and writes no manifest. */
-async function removeRun(store: BackupStore, run: string): Promise<void> {
-  await store.remove(UNFINISHED + run);
-  for (const pack of await store.list(`${PACKS}${run}-`)) await store.remove(pack);
+async function removeBackupPacks(store: BackupStore, backupId: string): Promise<void> {
+  await store.remove(MARKER_PREFIX + backupId);
+  for (const pack of await store.list(`${PACKS_PREFIX}${backupId}-`)) await store.remove(pack);
 }
 
 /** Reads pieces. Most lie side by side in few packs, so the last pack is kept. */
@@ -120,26 +121,26 @@ export class PackReader {
   constructor(private readonly store: BackupStore) {}
 
   /** Rejects when the bytes are not those that were written. */
-  async read({ pack, at, bytes, checksum }: Piece): Promise<Buffer> {
-    const whole = await this.open(pack);
-    const piece = whole?.subarray(at, at + bytes);
-    if (piece?.length !== bytes || crc32c(piece) !== checksum)
+  async read({ pack, at, bytes, checksum }: Extent): Promise<Buffer> {
+    const contents = await this.open(pack);
+    const extent = contents?.subarray(at, at + bytes);
+    if (extent?.length !== bytes || crc32c(extent) !== checksum)
       throw new Error(
-        `${pack} is ${whole === undefined ? 'missing in' : 'not what was written to'} the backup`,
+        `${pack} is ${contents === undefined ? 'missing in' : 'not what was written to'} the backup`,
       );
-    return piece;
+    return extent;
   }
 
   private open(pack: string): Promise<Buffer | undefined> {
-    const known = this.packs.get(pack) ?? this.store.get(pack);
+    const cached = this.packs.get(pack) ?? this.store.get(pack);
     this.packs.delete(pack);
-    this.packs.set(pack, known);
+    this.packs.set(pack, cached);
     for (const oldest of this.packs.keys()) {
-      if (this.packs.size <= PACKS_KEPT) break;
+      if (this.packs.size <= CACHED_PACKS_MAX) break;
       this.packs.delete(oldest);
     }
-    return known;
+    return cached;
   }
 }
 
-const PACKS_KEPT = 8;
+const CACHED_PACKS_MAX = 8;

@@ -48,7 +48,7 @@ export class AwsCredentials {
   }
 
   /** Called when S3 rejects the credentials: the next call loads them again. */
-  forget(): void {
+  invalidate(): void {
     this.cached = undefined;
   }
 
@@ -75,7 +75,7 @@ export class AwsCredentials {
         return await loadKeys();
       } catch (error) {
         if (attempt === ATTEMPTS || !isTransient(error as SdkError) || this.env.wallMs() >= deadlineMs)
-          throw new Error(explain(error as SdkError), { cause: error });
+          throw new Error(describeSdkError(error as SdkError), { cause: error });
       }
       await pause(this.env, RETRY_MS * 2 ** attempt);
     }
@@ -198,10 +198,10 @@ function isTransient(error: SdkError): boolean {
   return isChainExhausted(error) ? metadataService() !== undefined : error.$fault !== 'client';
 }
 
-function explain(error: SdkError): string {
+function describeSdkError(error: SdkError): string {
   if (!isChainExhausted(error))
     return `cannot load the credentials for s3://: ${error.name}: ${error.message}`;
   const service = metadataService();
-  const asked = service === undefined ? '' : ` (${service} returned none)`;
-  return `s3:// needs keys, and there are none: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE${asked}`;
+  const detail = service === undefined ? '' : ` (${service} returned none)`;
+  return `s3:// needs keys, and there are none: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE${detail}`;
 }

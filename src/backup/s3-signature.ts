@@ -17,10 +17,10 @@ export interface Credentials {
 }
 
 /** Escapes as RFC 3986 says; `encodeURIComponent` leaves some characters out. */
-function escaped(text: string): string {
+function uriEncode(text: string): string {
   return encodeURIComponent(text).replace(
     /[!'()*]/g,
-    (sign) => `%${sign.charCodeAt(0).toString(16).toUpperCase()}`,
+    (character) => `%${character.charCodeAt(0).toString(16).toUpperCase()}`,
   );
 }
 
@@ -28,39 +28,46 @@ const sha256 = (data: string | Buffer): string => createHash('sha256').update(da
 const hmac = (key: string | Buffer, text: string): Buffer => createHmac('sha256', key).update(text).digest();
 
 /** The call's URL and headers, valid for some minutes. */
-export function signed(
+export function signRequest(
   { method, key, query = {}, body = Buffer.alloc(0) }: S3Request,
   base: URL,
-  settings: Credentials,
+  credentials: Credentials,
   nowMs: number,
 ): { readonly url: string; readonly headers: Readonly<Record<string, string>> } {
-  const { region, accessKeyId, secretAccessKey, sessionToken } = settings;
-  const path = base.pathname + key.split('/').map(escaped).join('/');
+  const { region, accessKeyId, secretAccessKey, sessionToken } = credentials;
+  const path = base.pathname + key.split('/').map(uriEncode).join('/');
   const search = Object.entries(query)
-    .map(([name, value]) => `${escaped(name)}=${escaped(value)}`)
+    .map(([name, value]) => `${uriEncode(name)}=${uriEncode(value)}`)
     .sort()
     .join('&');
-  const at = new Date(nowMs).toISOString().replace(/[-:]|\.\d+/g, '');
-  const day = at.slice(0, 8);
+  const timestamp = new Date(nowMs).toISOString().replace(/[-:]|\.\d+/g, '');
+  const day = timestamp.slice(0, 8);
   const headers: Record<string, string> = {
     host: base.host,
     'x-amz-content-sha256': sha256(body),
-    'x-amz-date': at,
+    'x-amz-date': timestamp,
     // Buckets with Object Lock refuse writes without a checksum.
     ...(method === 'PUT' && { 'content-md5': createHash('md5').update(body).digest('base64') }),
     ...(sessionToken !== undefined && { 'x-amz-security-token': sessionToken }),
   };
   const names = Object.keys(headers).sort();
-  const listed = names.map((name) => `${name}:${headers[name]}\n`).join('');
-  const request = [method, path, search, listed, names.join(';'), headers['x-amz-content-sha256']].join('\n');
+  const canonicalHeaders = names.map((name) => `${name}:${headers[name]}\n`).join('');
+  const canonicalRequest = [
+    method,
+    path,
+    search,
+    canonicalHeaders,
+    names.join(';'),
+    headers['x-amz-content-sha256'],
+  ].join('\n');
   const scope = `${day}/${region}/s3/aws4_request`;
-  const toSign = ['AWS4-HMAC-SHA256', at, scope, sha256(request)].join('\n');
+  const stringToSign = ['AWS4-HMAC-SHA256', timestamp, scope, sha256(canonicalRequest)].join('\n');
   const signingKey = [region, 's3', 'aws4_request'].reduce<Buffer>(hmac, hmac(`AWS4${secretAccessKey}`, day));
-  const signature = hmac(signingKey, toSign).toString('hex');
+  const signature = hmac(signingKey, stringToSign).toString('hex');
   const credential = `Credential=${accessKeyId}/${scope}, SignedHeaders=${names.join(';')}, Signature=${signature}`;
-  const { host: _, ...sent } = headers;
+  const { host: _, ...requestHeaders } = headers;
   return {
     url: `${base.origin}${path}${search === '' ? '' : `?${search}`}`,
-    headers: { ...sent, authorization: `AWS4-HMAC-SHA256 ${credential}` },
+    headers: { ...requestHeaders, authorization: `AWS4-HMAC-SHA256 ${credential}` },
   };
 }

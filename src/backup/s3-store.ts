@@ -5,9 +5,9 @@
  */
 import { type Env, pause } from '../runtime/env.js';
 import { type AwsCredentials, resolveRegion } from './s3-credentials.js';
-import { type S3Request, signed } from './s3-signature.js';
+import { type S3Request, signRequest } from './s3-signature.js';
 import type { BackupStore } from './store.js';
-import { textsOf } from './xml.js';
+import { elementTexts } from './xml.js';
 
 export interface S3Settings {
   readonly bucket: string;
@@ -19,11 +19,11 @@ export interface S3Settings {
 
 const ATTEMPTS = 5;
 const RETRY_MS = 250;
-const ANSWER_MS_MAX = 120_000;
+const REQUEST_TIMEOUT_MS = 120_000;
 const NOT_FOUND = 404;
 const SERVER_ERROR = 500;
 /** Errors for keys that have expired or were replaced. */
-const KEYS_OVER = /ExpiredToken|TokenRefreshRequired|InvalidToken|InvalidAccessKeyId/;
+const CREDENTIALS_EXPIRED = /ExpiredToken|TokenRefreshRequired|InvalidToken|InvalidAccessKeyId/;
 /** Client errors that a later attempt may not get. */
 const TRANSIENT = /^(?:408|429)\b|^\d+ (?:RequestTimeout|OperationAborted|SlowDown)\b/;
 
@@ -37,82 +37,84 @@ export class S3Store implements BackupStore {
   ) {}
 
   async put(name: string, body: Buffer): Promise<void> {
-    await this.call({ method: 'PUT', key: this.settings.prefix + name, body });
+    await this.sendWithRetries({ method: 'PUT', key: this.settings.prefix + name, body });
   }
 
   async get(name: string): Promise<Buffer | undefined> {
-    return this.call({ method: 'GET', key: this.settings.prefix + name });
+    return this.sendWithRetries({ method: 'GET', key: this.settings.prefix + name });
   }
 
   async list(prefix: string): Promise<readonly string[]> {
     const names: string[] = [];
     for (let token = ''; ; ) {
-      const more = token === '' ? {} : { 'continuation-token': token };
-      const query = { 'list-type': '2', prefix: this.settings.prefix + prefix, ...more };
-      const page = (await this.call({ method: 'GET', key: '', query }))?.toString() ?? '';
-      for (const key of textsOf(page, 'Key')) names.push(key.slice(this.settings.prefix.length));
-      const [next] = textsOf(page, 'NextContinuationToken');
+      const continuation = token === '' ? {} : { 'continuation-token': token };
+      const query = { 'list-type': '2', prefix: this.settings.prefix + prefix, ...continuation };
+      const page = (await this.sendWithRetries({ method: 'GET', key: '', query }))?.toString() ?? '';
+      for (const key of elementTexts(page, 'Key')) names.push(key.slice(this.settings.prefix.length));
+      const [next] = elementTexts(page, 'NextContinuationToken');
       if (next === undefined) return names.sort();
       token = next;
     }
   }
 
   async remove(name: string): Promise<void> {
-    await this.call({ method: 'DELETE', key: this.settings.prefix + name });
+    await this.sendWithRetries({ method: 'DELETE', key: this.settings.prefix + name });
   }
 
   /** Undefined when there is no such object. All calls may be repeated. */
-  private async call(request: S3Request): Promise<Buffer | undefined> {
+  private async sendWithRetries(request: S3Request): Promise<Buffer | undefined> {
     this.region ??= resolveRegion();
     const region = await this.region;
-    const base = baseOf({ ...this.settings, region });
+    const base = bucketUrl({ ...this.settings, region });
     let hasReloadedKeys = false;
     for (let attempt = 1; ; attempt++) {
-      const { status, body, why } = await this.ask(request, base, region);
-      if (KEYS_OVER.test(why) && !hasReloadedKeys) {
+      const { status, body, reason } = await this.sendOnce(request, base, region);
+      if (CREDENTIALS_EXPIRED.test(reason) && !hasReloadedKeys) {
         hasReloadedKeys = true;
-        this.credentials.forget();
+        this.credentials.invalidate();
         continue;
       }
       if (status >= 200 && status < 300) return body;
-      const isMissing = status === NOT_FOUND && !why.includes('NoSuchBucket');
+      const isMissing = status === NOT_FOUND && !reason.includes('NoSuchBucket');
       if (isMissing && request.key !== '' && request.method !== 'PUT') return undefined;
-      const mayPass = status === 0 || status >= SERVER_ERROR || TRANSIENT.test(why);
-      if (!mayPass || attempt >= ATTEMPTS)
-        throw new Error(`${request.method} ${base.href}${request.key}: ${why}`);
+      const isRetryable = status === 0 || status >= SERVER_ERROR || TRANSIENT.test(reason);
+      if (!isRetryable || attempt >= ATTEMPTS)
+        throw new Error(`${request.method} ${base.href}${request.key}: ${reason}`);
       await pause(this.env, RETRY_MS * 2 ** attempt);
     }
   }
 
-  private async ask(
+  private async sendOnce(
     request: S3Request,
     base: URL,
     region: string,
-  ): Promise<{ readonly status: number; readonly body?: Buffer; readonly why: string }> {
+  ): Promise<{ readonly status: number; readonly body?: Buffer; readonly reason: string }> {
     const keys = await this.credentials.keys();
-    const { url, headers } = signed(request, base, { region, ...keys }, this.env.wallMs());
+    const { url, headers } = signRequest(request, base, { region, ...keys }, this.env.wallMs());
     const { method, body } = request;
     try {
-      const signal = AbortSignal.timeout(ANSWER_MS_MAX);
-      const answer = await fetch(url, {
+      const signal = AbortSignal.timeout(REQUEST_TIMEOUT_MS);
+      const response = await fetch(url, {
         method,
         headers,
         signal,
         ...(body && { body: new Uint8Array(body) }),
       });
-      const bytes = Buffer.from(await answer.arrayBuffer());
-      if (answer.ok) return { status: answer.status, body: bytes, why: '' };
-      return { status: answer.status, why: explainFailure(answer, bytes.toString(), region) };
+      const bytes = Buffer.from(await response.arrayBuffer());
+      if (response.ok) return { status: response.status, body: bytes, reason: '' };
+      return { status: response.status, reason: explainFailure(response, bytes.toString(), region) };
     } catch (error) {
       const { message, cause } = error as Error;
-      return { status: 0, why: cause instanceof Error ? cause.message : message };
+      return { status: 0, reason: cause instanceof Error ? cause.message : message };
     }
   }
 }
 
 /** The status, S3's error code and message, and the bucket's region if the request went to another one. */
 function explainFailure({ status, headers }: Response, xml: string, region: string): string {
-  const [code, message, namedRegion] = ['Code', 'Message', 'Region'].map((name) => textsOf(xml, name)[0]);
+  const [code, message, namedRegion] = ['Code', 'Message', 'Region'].map(
+    (name) => elementTexts(xml, name)[0],
+  );
   const bucketRegion = headers.get('x-amz-bucket-region') ?? namedRegion ?? region;
   const advice =
     bucketRegion === region
@@ -122,7 +124,7 @@ function explainFailure({ status, headers }: Response, xml: string, region: stri
 }
 
 /** The URL of the bucket. A certificate for `*.s3...` doesn't cover a bucket with dots in its name. */
-export function baseOf({
+export function bucketUrl({
   bucket,
   endpoint,
   region,

@@ -20,10 +20,10 @@ import { registerNode } from './server/node.js';
 import { registerPm } from './server/pm.js';
 import { registerInit } from './setup/init.js';
 import { registerJoin } from './setup/join.js';
-import { registerTicket } from './setup/token-command.js';
+import { registerJoinToken } from './setup/token-command.js';
 import { registerStart } from './start/start.js';
 
-export function talusProgram(): Command {
+export function createProgram(): Command {
   const program = new Command('talus')
     .description('Raft-first, Redis-compatible, persistent key-value cluster')
     .version(packageVersion())
@@ -44,7 +44,7 @@ Examples:
   registerStart(program);
   registerInit(program);
   registerJoin(program);
-  registerTicket(program);
+  registerJoinToken(program);
   registerNode(program);
   registerPm(program);
   registerStatus(program);

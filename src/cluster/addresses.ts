@@ -10,15 +10,15 @@ import type { NodeInfo } from './topology.js';
 export function latestAtEachAddress(nodes: readonly NodeInfo[]): readonly NodeInfo[] {
   const latest = new Map<string, NodeInfo>();
   for (const node of nodes) {
-    const place = `${node.host} ${node.peerPort}`;
-    const other = latest.get(place);
-    if (other === undefined || isLater(node, other)) latest.set(place, node);
+    const address = `${node.host} ${node.peerPort}`;
+    const other = latest.get(address);
+    if (other === undefined || isLater(node, other)) latest.set(address, node);
   }
   return [...latest.values()];
 }
 
 /** Entries of earlier versions have no epoch of registration: there the node with the larger id is the later one. */
-function isLater(one: NodeInfo, other: NodeInfo): boolean {
-  const [epoch, otherEpoch] = [one.registeredEpoch ?? 0, other.registeredEpoch ?? 0];
-  return epoch === otherEpoch ? one.nodeId > other.nodeId : epoch > otherEpoch;
+function isLater(node: NodeInfo, other: NodeInfo): boolean {
+  const [epoch, otherEpoch] = [node.registeredEpoch ?? 0, other.registeredEpoch ?? 0];
+  return epoch === otherEpoch ? node.nodeId > other.nodeId : epoch > otherEpoch;
 }

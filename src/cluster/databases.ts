@@ -17,7 +17,7 @@ export function databaseNumber({ tableId, name }: Pick<TableInfo, 'tableId' | 'n
 }
 
 /** The table that `SELECT <number>` selects. */
-export function tableOfNumber(tables: readonly TableInfo[], number: number): TableInfo | undefined {
+export function findDatabaseTable(tables: readonly TableInfo[], number: number): TableInfo | undefined {
   return (
     tables.find((table) => databaseNumber(table) === number) ??
     tables.find((table) => table.tableId === number && databaseNumber(table) === undefined)

@@ -17,27 +17,27 @@
 export const FEATURE_LEVEL = 7;
 
 /** From this level on nodes forward pub/sub messages to each other. */
-export const CHANNELS_LEVEL = 2;
+export const PUBSUB_LEVEL = 2;
 /** Nodes below it know nothing of units over several slots. */
-export const UNITS_LEVEL = 2;
+export const DIST_TXN_LEVEL = 2;
 /** Nodes below it know only exclusive locks. */
 export const SHARED_LOCKS_LEVEL = 3;
 /** Nodes below it can't read a log in which a group was recovered from a single member. */
-export const RECOVERY_LEVEL = 4;
+export const UNSAFE_RECOVERY_LEVEL = 4;
 /** Nodes below it know only tables that keep their slots for life. */
 export const SPLITS_LEVEL = 5;
 /** Nodes below it refuse what the newest versions of Redis dump. */
-export const VALUES_LEVEL = 6;
+export const NEW_DUMP_FORMATS_LEVEL = 6;
 /** Nodes below it can't validate that what a unit has read is unchanged. */
-export const UNLOGGED_READS_LEVEL = 6;
+export const READ_VALIDATION_LEVEL = 6;
 /** Nodes below it have no filters and sketches. */
-export const FILTERS_LEVEL = 6;
+export const PROBABILISTIC_TYPES_LEVEL = 6;
 /** Nodes and PMs below it can't read the change of a table (table-change.ts). */
 export const TABLE_CHANGES_LEVEL = 6;
 /** Nodes below it can't hold the manager's metadata, and don't support `talus pm move`. */
-export const MANAGER_LEVEL = 6;
+export const BUILT_IN_PM_LEVEL = 6;
 /** Nodes below it don't say for which keys a WATCH or a transaction is meant, so a slot can't tell whether these were routed right. */
-export const SENT_BACK_LEVEL = 6;
+export const EXPECTED_RANGE_LEVEL = 6;
 /** From this level on, every slot's range is in its log, and replicas check each entry against it. */
 export const RANGE_CHECK_LEVEL = 7;
 /** From this level on, streams count a group's progress and restore released entries and producers as Redis 8.8 does. */

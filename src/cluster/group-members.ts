@@ -15,7 +15,7 @@ export function desiredNodeIds(group: GroupInfo): readonly number[] {
 }
 
 /** Whether the group has exactly the desired members, all of them voters, and no change of members under way. */
-export function isAsDesired(group: GroupInfo, configuration: ReportedConfiguration): boolean {
+export function matchesDesiredMembers(group: GroupInfo, configuration: ReportedConfiguration): boolean {
   const { voters, learners, joint } = configuration;
   if (joint || learners.length > 0) return false;
   const desired = desiredMembers(group);

@@ -7,13 +7,13 @@ import type { TableInfo } from './topology.js';
 export const MANAGER_TABLE = '@manager';
 
 /** Enough to survive the loss of two nodes; there are fewer while there are fewer machines. */
-export const MANAGER_COPIES = 5;
+export const MANAGER_TABLE_REPLICAS = 5;
 
 /** The manager's table with one replica, on this node. PM adds the others as machines join. */
 export function managerTable(tableId: number, groupId: number, nodeId: number): TableInfo {
   return {
     ...{ tableId, name: MANAGER_TABLE, mode: 'quorum', slots: 1 },
-    ...{ replicas: 1, replicasWanted: MANAGER_COPIES },
+    ...{ replicas: 1, replicasWanted: MANAGER_TABLE_REPLICAS },
     groups: [{ groupId, birthNodeIds: [nodeId] }],
   };
 }

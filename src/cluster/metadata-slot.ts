@@ -8,9 +8,9 @@
  *
  * The rows are internal records of the slot's state: all in memory, in every checkpoint and snapshot, and seen by no client.
  */
-import { ByteReader, ByteWriter, packed } from '../util/bytes.js';
+import { ByteReader, ByteWriter, toLatin1 } from '../util/bytes.js';
 
-export const REFUSED = -1;
+export const COMPARE_FAILED = -1;
 
 export interface MetadataCompare {
   readonly key: string;
@@ -34,15 +34,15 @@ export interface MetadataRow {
 }
 
 export const REVISION_ROW = 'metadata';
-export const RECORD_ROWS = 'metadata/';
+export const RECORD_ROW_PREFIX = 'metadata/';
 
 /** Names of rows hold one character a byte. */
-export function rowOfRecord(key: string): string {
-  return RECORD_ROWS + packed(Buffer.from(key));
+export function recordKeyToRowName(key: string): string {
+  return RECORD_ROW_PREFIX + toLatin1(Buffer.from(key));
 }
 
-export function keyOfRow(name: string): string {
-  return Buffer.from(name.slice(RECORD_ROWS.length), 'latin1').toString();
+export function rowNameToRecordKey(name: string): string {
+  return Buffer.from(name.slice(RECORD_ROW_PREFIX.length), 'latin1').toString();
 }
 
 export function encodeRow({ revision, value }: MetadataRow): Buffer {
@@ -60,14 +60,14 @@ export function encodeRevision(revision: number): Buffer {
 }
 
 /** The revision in a record's row, or in the row of the revision; 0: there is no such row. */
-export function revisionOf(row: Buffer | undefined): number {
+export function decodeRevision(row: Buffer | undefined): number {
   return row === undefined ? 0 : new ByteReader(row).varint();
 }
 
-export type SlotAnswer =
+export type MetadataTxnOutcome =
   | { readonly kind: 'done'; readonly revision: number }
-  /** Nothing happened, and nothing will. `isLasting`: asking again, here or at the next leader, won't help. */
-  | { readonly kind: 'refused'; readonly why: string; readonly isLasting: boolean }
+  /** Nothing happened, and nothing will. `isPermanent`: asking again, here or at the next leader, won't help. */
+  | { readonly kind: 'refused'; readonly reason: string; readonly isPermanent: boolean }
   | { readonly kind: 'unknown' };
 
 /** The manager's slot, as the node that carries the manager reaches it. */
@@ -75,13 +75,13 @@ export interface MetadataSlot {
   /** The slot's group; it changes when lost metadata is recovered. Undefined if the cluster has no manager's slot. */
   readonly groupId: number | undefined;
   /** The term in which this node leads the slot, once it has applied all entries of earlier terms; else 0. */
-  readonly ledTerm: number;
+  readonly leaderTerm: number;
   /** `host:port` of the manager on the node that leads, as far as is known. */
   readonly leaderAddress: string | undefined;
   /** Rows of the replica here, by name; undefined: there is none. */
   rows(): MetadataRows | undefined;
   /** Proposes a transaction, if this node leads. */
-  propose(txn: MetadataTxn): Promise<SlotAnswer>;
+  propose(txn: MetadataTxn): Promise<MetadataTxnOutcome>;
   /** Resolves with true once the local replica has applied all that was committed before the call. */
   catchUp(): Promise<boolean>;
   /** Called when rows, replica or leader may have changed. At most one listener; undefined: none. */
@@ -90,5 +90,5 @@ export interface MetadataSlot {
 
 export interface MetadataRows {
   get(name: string): Buffer | undefined;
-  namesFrom(prefix: string): Iterable<string>;
+  namesWithPrefix(prefix: string): Iterable<string>;
 }

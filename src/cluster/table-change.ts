@@ -15,37 +15,39 @@ export interface TableChange {
 }
 
 /** Undefined if a change can't say it, because the table has lost its list of starts. */
-export function tableChangeBetween(before: TableInfo, after: TableInfo): TableChange | undefined {
+export function diffTable(before: TableInfo, after: TableInfo): TableChange | undefined {
   if (before.starts !== undefined && after.starts === undefined) return undefined;
   const { goneSlots, differingSlots } = compareSlots(before.groups, after.groups);
-  const staying = without(before.groups, goneSlots);
+  const remaining = withoutSlots(before.groups, goneSlots);
   return {
-    settings: settingsOf(after),
+    settings: tableSettings(after),
     goneSlots,
     groups: differingSlots
       .map((slot) => ({ slot, group: after.groups[slot]! }))
-      .filter(({ slot, group }) => !isSameData(group, staying[slot])),
-    starts: changedStarts(without(before.starts ?? [], goneSlots), after.starts ?? []),
+      .filter(({ slot, group }) => !isSameData(group, remaining[slot])),
+    starts: changedStarts(withoutSlots(before.starts ?? [], goneSlots), after.starts ?? []),
   };
 }
 
 /** Lists that the change leaves alone stay the same objects: what is derived from them is cached by identity. */
-export function withTableChange(before: TableInfo, change: TableChange): TableInfo {
+export function applyTableChange(before: TableInfo, change: TableChange): TableInfo {
   const { settings, goneSlots } = change;
   const groups = withEntries(
-    without(before.groups, goneSlots),
+    withoutSlots(before.groups, goneSlots),
     change.groups.map(({ slot, group }) => [slot, group]),
   );
   const starts = withEntries(
-    without(before.starts ?? [], goneSlots),
+    withoutSlots(before.starts ?? [], goneSlots),
     change.starts.map(({ slot, at }) => [slot, at]),
   );
   return { ...settings, ...(starts.length > 0 && { starts }), groups };
 }
 
-export function changesNothing(before: TableInfo, change: TableChange): boolean {
+export function isEmptyTableChange(before: TableInfo, change: TableChange): boolean {
   const { settings, goneSlots, groups, starts } = change;
-  return goneSlots.length + groups.length + starts.length === 0 && isSameData(settingsOf(before), settings);
+  return (
+    goneSlots.length + groups.length + starts.length === 0 && isSameData(tableSettings(before), settings)
+  );
 }
 
 export interface SlotDifference {
@@ -71,11 +73,11 @@ export function compareSlots(before: readonly GroupInfo[], after: readonly Group
 }
 
 /** Compares plain data by its JSON. Mostly both are the same object, which saves that work. */
-export function isSameData(one: object, other: object | undefined): boolean {
-  return one === other || (other !== undefined && JSON.stringify(one) === JSON.stringify(other));
+export function isSameData(value: object, other: object | undefined): boolean {
+  return value === other || (other !== undefined && JSON.stringify(value) === JSON.stringify(other));
 }
 
-function settingsOf({ starts: _starts, groups: _groups, ...table }: TableInfo): TableInfo {
+function tableSettings({ starts: _starts, groups: _groups, ...table }: TableInfo): TableInfo {
   return { ...table, groups: [] };
 }
 
@@ -87,10 +89,10 @@ function changedStarts(before: readonly Position[], after: readonly Position[]):
   return changed;
 }
 
-function without<T>(list: readonly T[], slots: readonly number[]): readonly T[] {
+function withoutSlots<T>(list: readonly T[], slots: readonly number[]): readonly T[] {
   if (slots.length === 0) return list;
-  const gone = new Set(slots);
-  return list.filter((_, slot) => !gone.has(slot));
+  const removed = new Set(slots);
+  return list.filter((_, slot) => !removed.has(slot));
 }
 
 function withEntries<T>(list: readonly T[], entries: readonly (readonly [slot: number, T])[]): readonly T[] {

@@ -2,14 +2,14 @@
  * The difference between two topologies, so that each node gets some bytes and not a hundred thousand slots when one copy moves. Pure:
  * `withChange(before, changeBetween(before, after))` is `after`.
  */
-import { grouped } from '../util/group-by.js';
+import { groupBy } from '../util/group-by.js';
 import { FIRST_LEVEL, TABLE_CHANGES_LEVEL } from './features.js';
 import {
-  changesNothing,
+  applyTableChange,
+  diffTable,
+  isEmptyTableChange,
   isSameData,
   type TableChange,
-  tableChangeBetween,
-  withTableChange,
 } from './table-change.js';
 import type { GroupInfo, NodeInfo, TableInfo, Topology, UserInfo } from './topology.js';
 
@@ -43,60 +43,60 @@ export interface GroupChange {
 
 const LISTS = ['droppedTableIds', 'removedNodeIds', 'users'] as const;
 
-export function changeBetween(before: Topology, after: Topology): TopologyChange {
+export function diffTopology(before: Topology, after: Topology): TopologyChange {
   const tables = new Map(before.tables.map((table) => [table.tableId, table]));
   const nodes = new Map(before.nodes.map((node) => [node.nodeId, node]));
   const lists = LISTS.filter((name) => !isSameData(before[name] ?? [], after[name] ?? []));
-  const takesTableChanges = (after.featureLevel ?? FIRST_LEVEL) >= TABLE_CHANGES_LEVEL;
-  const parts = after.tables.flatMap((table): readonly TablePart[] => {
+  const supportsTableChanges = (after.featureLevel ?? FIRST_LEVEL) >= TABLE_CHANGES_LEVEL;
+  const diffs = after.tables.flatMap((table): readonly TableDiff[] => {
     const known = tables.get(table.tableId);
     if (known === table) return [];
     if (known === undefined) return [{ table }];
-    return [takesTableChanges ? tablePart(known, table) : partForOlderNodes(known, table)];
+    return [supportsTableChanges ? diffForCurrentNodes(known, table) : diffForOlderNodes(known, table)];
   });
-  const tableChanges = parts.flatMap(({ change }) => change ?? []);
+  const tableChanges = diffs.flatMap(({ change }) => change ?? []);
   return {
     fromEpoch: before.epoch,
     epoch: after.epoch,
     ...(after.featureLevel !== undefined && { featureLevel: after.featureLevel }),
     nodes: after.nodes.filter((node) => !isSameData(node, nodes.get(node.nodeId))),
-    goneNodeIds: missing(nodes.keys(), new Set(after.nodes.map(({ nodeId }) => nodeId))),
-    tables: parts.flatMap(({ table }) => table ?? []),
-    goneTableIds: missing(tables.keys(), new Set(after.tables.map(({ tableId }) => tableId))),
+    goneNodeIds: removedIds(nodes.keys(), new Set(after.nodes.map(({ nodeId }) => nodeId))),
+    tables: diffs.flatMap(({ table }) => table ?? []),
+    goneTableIds: removedIds(tables.keys(), new Set(after.tables.map(({ tableId }) => tableId))),
     ...(tableChanges.length > 0 && { tableChanges }),
-    groups: parts.flatMap(({ groups }) => groups ?? []),
+    groups: diffs.flatMap(({ groups }) => groups ?? []),
     ...Object.fromEntries(lists.map((name) => [name, after[name] ?? []])),
   };
 }
 
-export function withChange(before: Topology, change: TopologyChange): Topology {
+export function applyTopologyChange(before: Topology, change: TopologyChange): Topology {
   const { epoch, featureLevel } = change;
   const lists = LISTS.map((name) => [name, change[name] ?? before[name] ?? []] as const);
   return {
     clusterId: before.clusterId,
     epoch,
     ...(featureLevel !== undefined && { featureLevel }),
-    nodes: merged(before.nodes, change.nodes, change.goneNodeIds, ({ nodeId }) => nodeId),
+    nodes: mergeById(before.nodes, change.nodes, change.goneNodeIds, ({ nodeId }) => nodeId),
     tables: tablesAfter(before, change),
     ...Object.fromEntries(lists.filter(([, list]) => list.length > 0)),
   };
 }
 
 /** What a change of the topology says about one table. */
-interface TablePart {
+interface TableDiff {
   readonly table?: TableInfo;
   readonly change?: TableChange;
   readonly groups?: readonly GroupChange[];
 }
 
-function tablePart(before: TableInfo, after: TableInfo): TablePart {
-  const change = tableChangeBetween(before, after);
+function diffForCurrentNodes(before: TableInfo, after: TableInfo): TableDiff {
+  const change = diffTable(before, after);
   if (change === undefined) return { table: after };
-  return changesNothing(before, change) ? {} : { change };
+  return isEmptyTableChange(before, change) ? {} : { change };
 }
 
 /** Older nodes need all starts with each split, and all groups with each merge. */
-function partForOlderNodes(before: TableInfo, after: TableInfo): TablePart {
+function diffForOlderNodes(before: TableInfo, after: TableInfo): TableDiff {
   if (after.groups.length < before.groups.length) return { table: after };
   const { tableId } = after;
   const groups = after.groups.flatMap((group, slot) =>
@@ -114,32 +114,32 @@ function tablesAfter(before: Topology, change: TopologyChange): readonly TableIn
       return [table.tableId, { ...table, groups }];
     }),
   );
-  for (const one of change.tableChanges ?? []) {
-    const { tableId } = one.settings;
-    changed.set(tableId, withTableChange(known.get(tableId)!, one));
+  for (const tableChange of change.tableChanges ?? []) {
+    const { tableId } = tableChange.settings;
+    changed.set(tableId, applyTableChange(known.get(tableId)!, tableChange));
   }
-  for (const [tableId, changes] of grouped(change.groups, ({ tableId }) => tableId)) {
+  for (const [tableId, changes] of groupBy(change.groups, ({ tableId }) => tableId)) {
     const table = changed.get(tableId) ?? known.get(tableId)!;
     const groups = table.groups.slice();
     for (const { slot, group } of changes) groups[slot] = group;
     changed.set(tableId, { ...table, groups });
   }
-  return merged(before.tables, [...changed.values()], change.goneTableIds, ({ tableId }) => tableId);
+  return mergeById(before.tables, [...changed.values()], change.goneTableIds, ({ tableId }) => tableId);
 }
 
 /** Sorted by id, as in PM's topology. */
-function merged<T>(
+function mergeById<T>(
   before: readonly T[],
   changed: readonly T[],
-  gone: readonly number[],
-  idOf: (one: T) => number,
+  deletedIds: readonly number[],
+  idOf: (item: T) => number,
 ): readonly T[] {
-  if (changed.length + gone.length === 0) return before;
-  const replaced = new Set([...gone, ...changed.map(idOf)]);
-  const staying = before.filter((one) => !replaced.has(idOf(one)));
-  return [...staying, ...changed].sort((a, b) => idOf(a) - idOf(b));
+  if (changed.length + deletedIds.length === 0) return before;
+  const replaced = new Set([...deletedIds, ...changed.map(idOf)]);
+  const unchanged = before.filter((item) => !replaced.has(idOf(item)));
+  return [...unchanged, ...changed].sort((a, b) => idOf(a) - idOf(b));
 }
 
-function missing(before: Iterable<number>, after: ReadonlySet<number>): readonly number[] {
+function removedIds(before: Iterable<number>, after: ReadonlySet<number>): readonly number[] {
   return [...before].filter((id) => !after.has(id));
 }

@@ -160,14 +160,14 @@ export interface NodeReport {
   readonly certificateEndsMs?: number;
   readonly replicas: readonly ReplicaReport[];
   /** Desired members on this node that are damaged and have to be replaced. */
-  readonly damaged?: readonly DamagedMember[];
+  readonly damaged?: readonly CorruptMember[];
   /** Slots with a replica on this node in which the consistency check found a mismatch, until a later pass finds none. */
   readonly mismatches?: readonly Mismatch[];
   /** Absent in reports of earlier versions. */
   readonly health?: NodeHealth;
 }
 
-export interface DamagedMember {
+export interface CorruptMember {
   readonly groupId: number;
   readonly incarnation: number;
   /** What is wrong, as a text for operators. */
@@ -213,14 +213,14 @@ export interface TransferOrder {
 /** The node's side of its session with PM. rpc/placement/placement-client.ts implements it, and so does the simulator. */
 export interface PlacementClient {
   /** Why there is no session with PM; empty while there is one, or nothing is known yet. */
-  readonly trouble?: string;
+  readonly sessionError?: string;
   /** `host:port` of the PM that there is a session with. */
   readonly sessionAddress?: string | undefined;
   /** Registers, trying again until it works, and keeps the session up. */
   start(handlers: PlacementHandlers): void;
   report(report: NodeReport): void;
   /** Called when the node that carries the manager at this address has gone silent, and when it is back. */
-  carrierChanged?(address: string, isGone: boolean): void;
+  onPmNodeLivenessChanged?(address: string, isDown: boolean): void;
   /** Asks for a numbered database, which a later topology then holds. Rejects if that failed, or the outcome is unknown. */
   openDatabase(number: number): Promise<void>;
   /**
@@ -239,5 +239,5 @@ export interface PlacementHandlers {
   /** Called with the text that says what the cluster is waiting for; empty if it waits for nothing. */
   onNotice?(text: string): void;
   onUp(): void;
-  onDown(why: string): void;
+  onDown(reason: string): void;
 }

@@ -7,7 +7,7 @@ import { MEMBER_NAME } from '../rpc/security/credentials.js';
 import { pollFile } from '../rpc/security/secret-files.js';
 import { decodeText } from '../runtime/config-parsing.js';
 import type { Env } from '../runtime/env.js';
-import { issueCertificate, isToBeRenewed } from './certificate-authority.js';
+import { issueCertificate, needsRenewal } from './certificate-authority.js';
 
 export interface CertificateFiles {
   readonly tlsCertFile?: string | undefined;
@@ -17,32 +17,32 @@ export interface CertificateFiles {
 }
 
 /** A corrected clock can make the certificate invalid at any moment. */
-const CHECK_EVERY_MS = 10_000;
+const CHECK_INTERVAL_MS = 10_000;
 
 /** Renews the certificate if it is due. Processes call it before they first read the files: after a long stop the old one may have expired. */
 export async function renewCertificate(files: CertificateFiles, nowMs: number): Promise<boolean> {
   const { tlsCertFile, tlsKeyFile, tlsCaFile, tlsCaKeyFile } = files;
   if (!tlsCertFile || !tlsKeyFile || !tlsCaFile || !tlsCaKeyFile) return false;
   const read = async (file: string): Promise<string> => decodeText(await readFile(file));
-  const own = new X509Certificate(await read(tlsCertFile));
-  const isOurs = own.subjectAltName?.includes(MEMBER_NAME) ?? false;
-  if (!isOurs || !isToBeRenewed(own.toString(), nowMs)) return false;
-  const authority = { certificate: await read(tlsCaFile), key: await read(tlsCaKeyFile) };
+  const current = new X509Certificate(await read(tlsCertFile));
+  const isIssuedByTalus = current.subjectAltName?.includes(MEMBER_NAME) ?? false;
+  if (!isIssuedByTalus || !needsRenewal(current.toString(), nowMs)) return false;
+  const ca = { certificate: await read(tlsCaFile), key: await read(tlsCaKeyFile) };
   // A clock from before the authority existed is wrong, and would replace a good certificate with an expired one.
-  if (nowMs < Date.parse(new X509Certificate(authority.certificate).validFrom)) return false;
-  const next = await issueCertificate(authority, own.subject.replace(/^CN=/, ''), nowMs);
-  const shown = next.certificate + authority.certificate;
+  if (nowMs < Date.parse(new X509Certificate(ca.certificate).validFrom)) return false;
+  const next = await issueCertificate(ca, current.subject.replace(/^CN=/, ''), nowMs);
+  const chain = next.certificate + ca.certificate;
   // One file for both changes at once; two are read again until they fit.
-  if (tlsCertFile === tlsKeyFile) await replaceFile(tlsCertFile, next.key + shown);
+  if (tlsCertFile === tlsKeyFile) await replaceFile(tlsCertFile, next.key + chain);
   else {
     await replaceFile(tlsKeyFile, next.key);
-    await replaceFile(tlsCertFile, shown);
+    await replaceFile(tlsCertFile, chain);
   }
   return true;
 }
 
 /** Checks the certificate every few seconds; returns a function that ends this. rpc/security/secret-files.ts notices the new content of the files. */
-export function keepCertificate(files: CertificateFiles, env: Env): () => void {
+export function startCertificateRenewal(files: CertificateFiles, env: Env): () => void {
   if (files.tlsCaKeyFile === undefined) return () => {};
   const renew = async (): Promise<void> => void (await renewCertificate(files, env.wallMs()));
   return pollFile(
@@ -50,7 +50,7 @@ export function keepCertificate(files: CertificateFiles, env: Env): () => void {
     'the certificate could not be renewed',
     files.tlsCertFile ?? '',
     renew,
-    CHECK_EVERY_MS,
+    CHECK_INTERVAL_MS,
   );
 }
 

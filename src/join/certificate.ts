@@ -33,11 +33,11 @@ import {
   Version,
 } from '@peculiar/asn1-x509';
 
-export interface Wanted {
+export interface CertificateOptions {
   readonly subject: string;
   readonly subjectKey: KeyObject;
   /** Undefined: it signs itself, and others. */
-  readonly authority?: X509Certificate;
+  readonly ca?: X509Certificate;
   readonly authorityKey: KeyObject;
   readonly dnsName?: string;
   readonly fromMs: number;
@@ -49,35 +49,39 @@ const COMMON_NAME = '2.5.4.3';
 const SERIAL_BYTES = 16;
 
 /** In PEM. */
-export function writeCertificate(wanted: Wanted): string {
-  const { authority, authorityKey, subjectKey, fromMs, untilMs } = wanted;
-  const subject = named(wanted.subject);
+export function createCertificate(options: CertificateOptions): string {
+  const { ca, authorityKey: caKey, subjectKey, fromMs, untilMs } = options;
+  const subject = createName(options.subject);
   const signatureAlgorithm = new AlgorithmIdentifier({ algorithm: ECDSA_WITH_SHA256 });
   const tbsCertificate = new TBSCertificate({
     version: Version.v3,
-    serialNumber: bufferOf(serialNumber()),
+    serialNumber: toArrayBuffer(randomSerialNumber()),
     signature: signatureAlgorithm,
-    issuer: authority === undefined ? subject : subjectOf(authority),
+    issuer: ca === undefined ? subject : parseSubject(ca),
     validity: new Validity({ notBefore: new Date(fromMs), notAfter: new Date(untilMs) }),
     subject,
     subjectPublicKeyInfo: publicKeyInfo(subjectKey),
-    extensions: extensionsOf(wanted),
+    extensions: buildExtensions(options),
   });
-  const signature = sign('sha256', Buffer.from(AsnConvert.serialize(tbsCertificate)), authorityKey);
-  const whole = new Certificate({ tbsCertificate, signatureAlgorithm, signatureValue: bufferOf(signature) });
-  return new X509Certificate(Buffer.from(AsnConvert.serialize(whole))).toString();
+  const signature = sign('sha256', Buffer.from(AsnConvert.serialize(tbsCertificate)), caKey);
+  const certificate = new Certificate({
+    tbsCertificate,
+    signatureAlgorithm,
+    signatureValue: toArrayBuffer(signature),
+  });
+  return new X509Certificate(Buffer.from(AsnConvert.serialize(certificate))).toString();
 }
 
-function extensionsOf({ authority, subjectKey, dnsName }: Wanted): Extensions {
-  const isAuthority = authority === undefined;
+function buildExtensions({ ca, subjectKey, dnsName }: CertificateOptions): Extensions {
+  const isCa = ca === undefined;
   const subjectId = computeKeyId(subjectKey);
-  const keyIdentifier = new KeyIdentifier(isAuthority ? subjectId : authorityKeyId(authority));
+  const keyIdentifier = new KeyIdentifier(isCa ? subjectId : caKeyId(ca));
   const extension = (extnID: string, critical: boolean, value: object): Extension =>
     new Extension({ extnID, critical, extnValue: new OctetString(AsnConvert.serialize(value)) });
-  const use = isAuthority ? KeyUsageFlags.keyCertSign : KeyUsageFlags.digitalSignature;
+  const keyUsage = isCa ? KeyUsageFlags.keyCertSign : KeyUsageFlags.digitalSignature;
   const extensions = [
-    extension(id_ce_basicConstraints, true, new BasicConstraints({ cA: isAuthority })),
-    extension(id_ce_keyUsage, true, new KeyUsage(use)),
+    extension(id_ce_basicConstraints, true, new BasicConstraints({ cA: isCa })),
+    extension(id_ce_keyUsage, true, new KeyUsage(keyUsage)),
     extension(id_ce_subjectKeyIdentifier, false, new SubjectKeyIdentifier(subjectId)),
     extension(id_ce_authorityKeyIdentifier, false, new AuthorityKeyIdentifier({ keyIdentifier })),
   ];
@@ -95,34 +99,34 @@ function publicKeyInfo(key: KeyObject): SubjectPublicKeyInfo {
 /** The SHA-1 of the public key, as RFC 5280 suggests in section 4.2.1.2. It only helps verifiers to find the issuer. */
 function computeKeyId(key: KeyObject): ArrayBuffer {
   const bits = new Uint8Array(publicKeyInfo(key).subjectPublicKey);
-  return bufferOf(createHash('sha1').update(bits).digest());
+  return toArrayBuffer(createHash('sha1').update(bits).digest());
 }
 
 /** The identifier that the authority's certificate states. Authorities of older releases state none. */
-function authorityKeyId(authority: X509Certificate): ArrayBuffer {
-  const { extensions } = AsnConvert.parse(authority.raw, Certificate).tbsCertificate;
-  const stated = extensions?.find(({ extnID }) => extnID === id_ce_subjectKeyIdentifier);
-  if (stated === undefined) return computeKeyId(authority.publicKey);
-  return AsnConvert.parse(stated.extnValue.buffer, SubjectKeyIdentifier).buffer;
+function caKeyId(ca: X509Certificate): ArrayBuffer {
+  const { extensions } = AsnConvert.parse(ca.raw, Certificate).tbsCertificate;
+  const extension = extensions?.find(({ extnID }) => extnID === id_ce_subjectKeyIdentifier);
+  if (extension === undefined) return computeKeyId(ca.publicKey);
+  return AsnConvert.parse(extension.extnValue.buffer, SubjectKeyIdentifier).buffer;
 }
 
-function named(commonName: string): Name {
+function createName(commonName: string): Name {
   const value = new AttributeValue({ utf8String: commonName });
   return new Name([new RelativeDistinguishedName([new AttributeTypeAndValue({ type: COMMON_NAME, value })])]);
 }
 
 /** The authority's name exactly as its certificate encodes it: verifiers compare the bytes. */
-function subjectOf(authority: X509Certificate): Name {
-  return AsnConvert.parse(authority.raw, Certificate).tbsCertificate.subject;
+function parseSubject(ca: X509Certificate): Name {
+  return AsnConvert.parse(ca.raw, Certificate).tbsCertificate.subject;
 }
 
 /** A positive number whose first byte isn't zero, as DER wants it. */
-function serialNumber(): Buffer {
+function randomSerialNumber(): Buffer {
   const bytes = randomBytes(SERIAL_BYTES);
   bytes[0] = (bytes[0]! & 0x3f) | 0x40;
   return bytes;
 }
 
-function bufferOf(bytes: Buffer): ArrayBuffer {
+function toArrayBuffer(bytes: Buffer): ArrayBuffer {
   return new Uint8Array(bytes).buffer;
 }

@@ -7,14 +7,14 @@
 import { X509Certificate } from 'node:crypto';
 import { connect, type DetailedPeerCertificate, type TLSSocket } from 'node:tls';
 import { ChannelCredentials, Metadata, status } from '@grpc/grpc-js';
-import { type CallerSecurity, callFailure, GrpcClient } from '../rpc/grpc/grpc-client.js';
-import { checkMember } from '../rpc/security/credentials.js';
+import { type CallerSecurity, GrpcClient, grpcErrorMessage } from '../rpc/grpc/grpc-client.js';
+import { checkClusterCertificate } from '../rpc/security/credentials.js';
 import type { Env } from '../runtime/env.js';
-import { markOf } from './certificate-authority.js';
-import type { Ticket } from './join-token.js';
+import { caFingerprint } from './certificate-authority.js';
+import type { JoinToken } from './join-token.js';
 import { type JoinRequest, type JoinResponse, joinService } from './join-wire.js';
 
-export interface Welcome extends JoinResponse {
+export interface JoinResult extends JoinResponse {
   /** `host:port` of the manager that has answered. */
   readonly manager: string;
   /** This machine's address on the network that leads to the cluster. */
@@ -25,17 +25,17 @@ const TIMEOUT_MS = 5000;
 
 /** Rejects with one line that says what to do. */
 export async function joinCluster(
-  ticket: Ticket,
+  joinToken: JoinToken,
   addresses: readonly string[],
-  wanted: Omit<JoinRequest, 'secret'>,
+  fields: Omit<JoinRequest, 'secret'>,
   env: Env,
-): Promise<Welcome> {
+): Promise<JoinResult> {
   const failures: string[] = [];
   for (const address of addresses) {
     try {
-      return await joinAt(address, ticket, wanted, env);
+      return await joinAt(address, joinToken, fields, env);
     } catch (error) {
-      if (error instanceof Refused) throw error;
+      if (error instanceof JoinRejected) throw error;
       failures.push(`${address}: ${error instanceof Error ? error.message : String(error)}`);
     }
   }
@@ -43,50 +43,54 @@ export async function joinCluster(
 }
 
 /** The cluster's refusal of a ticket or a name. Other machines of it would answer the same. */
-class Refused extends Error {}
+class JoinRejected extends Error {}
 
 async function joinAt(
   address: string,
-  { mark, secret }: Ticket,
-  wanted: Omit<JoinRequest, 'secret'>,
+  { fingerprint, secret }: JoinToken,
+  fields: Omit<JoinRequest, 'secret'>,
   env: Env,
-): Promise<Welcome> {
-  const seen = await certificatesAt(address);
-  const authority = seen.certificates.find((certificate) => markOf(certificate).equals(mark));
-  if (authority === undefined) throw new Error('it belongs to another cluster than the ticket');
-  const client = new GrpcClient(joinService(), address, trusting(authority));
+): Promise<JoinResult> {
+  const probe = await fetchCertificates(address);
+  const ca = probe.certificates.find((certificate) => caFingerprint(certificate).equals(fingerprint));
+  if (ca === undefined) throw new Error('it belongs to another cluster than the ticket');
+  const client = new GrpcClient(joinService(), address, securityTrustingCa(ca));
   try {
-    const request: JoinRequest = { host: seen.ownAddress, ...wanted, secret };
+    const request: JoinRequest = { host: probe.ownAddress, ...fields, secret };
     const response = await client.unary<JoinResponse>('Join', request, env.wallMs() + TIMEOUT_MS);
-    return { ...response, manager: address, ownAddress: seen.ownAddress };
+    return { ...response, manager: address, ownAddress: probe.ownAddress };
   } catch (error) {
-    throw isRefusal(error) ? new Refused(callFailure(error)) : new Error(callFailure(error));
+    throw isJoinRejection(error)
+      ? new JoinRejected(grpcErrorMessage(error))
+      : new Error(grpcErrorMessage(error));
   } finally {
     client.close();
   }
 }
 
-function isRefusal(error: unknown): boolean {
+function isJoinRejection(error: unknown): boolean {
   const code = error instanceof Error && 'code' in error ? error.code : undefined;
   return code === status.UNAUTHENTICATED || code === status.ALREADY_EXISTS;
 }
 
-function trusting(authority: Buffer): CallerSecurity {
-  const pem = Buffer.from(new X509Certificate(authority).toString());
+function securityTrustingCa(ca: Buffer): CallerSecurity {
+  const pem = Buffer.from(new X509Certificate(ca).toString());
   return {
-    channelCredentials: ChannelCredentials.createSsl(pem, null, null, { checkServerIdentity: checkMember }),
+    channelCredentials: ChannelCredentials.createSsl(pem, null, null, {
+      checkServerIdentity: checkClusterCertificate,
+    }),
     callMetadata: () => new Metadata(),
   };
 }
 
-interface Seen {
+interface ServerProbe {
   /** DER, from the server's own to the root of its chain. */
   readonly certificates: readonly Buffer[];
   readonly ownAddress: string;
 }
 
 /** Reads the server's certificates. Sends nothing but the TLS handshake. */
-function certificatesAt(address: string): Promise<Seen> {
+function fetchCertificates(address: string): Promise<ServerProbe> {
   const at = address.lastIndexOf(':');
   const host = address.slice(0, at).replace(/^\[(.*)\]$/, '$1');
   const port = Number(address.slice(at + 1));
@@ -98,25 +102,25 @@ function certificatesAt(address: string): Promise<Seen> {
     );
     socket.once('secureConnect', () => {
       const ownAddress = (socket.localAddress ?? '').replace(/^::ffff:/, '');
-      resolve({ certificates: chainOf(socket), ownAddress });
+      resolve({ certificates: readCertificateChain(socket), ownAddress });
       socket.destroy();
     });
     socket.once('close', () => clearTimeout(timer));
-    socket.once('error', (error: NodeJS.ErrnoException) => reject(new Error(reasonOf(error))));
+    socket.once('error', (error: NodeJS.ErrnoException) => reject(new Error(describeConnectError(error))));
   });
 }
 
-function chainOf(socket: TLSSocket): readonly Buffer[] {
+function readCertificateChain(socket: TLSSocket): readonly Buffer[] {
   const chain: Buffer[] = [];
-  let one: DetailedPeerCertificate | undefined = socket.getPeerCertificate(true);
-  while (one?.raw !== undefined && !chain.some((before) => before.equals(one!.raw))) {
-    chain.push(one.raw);
-    one = one.issuerCertificate;
+  let certificate: DetailedPeerCertificate | undefined = socket.getPeerCertificate(true);
+  while (certificate?.raw !== undefined && !chain.some((previous) => previous.equals(certificate!.raw))) {
+    chain.push(certificate.raw);
+    certificate = certificate.issuerCertificate;
   }
   return chain;
 }
 
-function reasonOf({ code, message }: NodeJS.ErrnoException): string {
+function describeConnectError({ code, message }: NodeJS.ErrnoException): string {
   switch (code) {
     case 'ECONNREFUSED':
       return 'nothing listens there: does Talus run on that machine, and is that its manager-port?';

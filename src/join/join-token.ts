@@ -7,11 +7,16 @@
  * be kept, and a ticket serves for any number of machines until it ends.
  */
 import { createHash, createHmac, timingSafeEqual } from 'node:crypto';
-import { ADDRESS } from '../runtime/config-parsing.js';
-import { type CertifiedKey, MARK_BYTES, markOf, secretOf } from './certificate-authority.js';
+import { ADDRESS_PATTERN } from '../runtime/config-parsing.js';
+import {
+  type CertificateAndKey,
+  caFingerprint,
+  deriveSecret,
+  FINGERPRINT_BYTES,
+} from './certificate-authority.js';
 
-export interface Ticket {
-  readonly mark: Buffer;
+export interface JoinToken {
+  readonly fingerprint: Buffer;
   /** The part that is sent to the cluster: end and proof. */
   readonly secret: Buffer;
   /** `host:port` of managers. */
@@ -20,56 +25,64 @@ export interface Ticket {
 
 const PREFIX = 't1_';
 const MINUTE_MS = 60_000;
-const END_BYTES = 4;
-const PROOF_BYTES = 16;
-const SECRET_BYTES = END_BYTES + PROOF_BYTES;
+const EXPIRY_BYTES = 4;
+const MAC_BYTES = 16;
+const SECRET_BYTES = EXPIRY_BYTES + MAC_BYTES;
 const CHECKSUM_BYTES = 4;
 
-export function writeTicket(authority: CertifiedKey, untilMs: number, addresses: readonly string[]): string {
-  const end = Buffer.alloc(END_BYTES);
-  end.writeUInt32BE(Math.floor(untilMs / MINUTE_MS));
+export function createJoinToken(
+  ca: CertificateAndKey,
+  untilMs: number,
+  addresses: readonly string[],
+): string {
+  const expiry = Buffer.alloc(EXPIRY_BYTES);
+  expiry.writeUInt32BE(Math.floor(untilMs / MINUTE_MS));
   const content = Buffer.concat([
-    markOf(authority.certificate),
-    end,
-    proofOf(end, authority.key),
+    caFingerprint(ca.certificate),
+    expiry,
+    computeMac(expiry, ca.key),
     Buffer.from(addresses.join(',')),
   ]);
-  return PREFIX + Buffer.concat([content, checksumOf(content)]).toString('base64url');
+  return PREFIX + Buffer.concat([content, computeChecksum(content)]).toString('base64url');
 }
 
 /** Throws an error of one line when the text is not a complete ticket. */
-export function readTicket(text: string): Ticket {
+export function parseJoinToken(text: string): JoinToken {
   const bytes = Buffer.from(text.slice(PREFIX.length), 'base64url');
   const content = bytes.subarray(0, -CHECKSUM_BYTES);
   const addresses = content
-    .subarray(MARK_BYTES + SECRET_BYTES)
+    .subarray(FINGERPRINT_BYTES + SECRET_BYTES)
     .toString()
     .split(',');
-  const isWhole = bytes.subarray(-CHECKSUM_BYTES).equals(checksumOf(content));
-  if (!text.startsWith(PREFIX) || !isWhole || !addresses.every((address) => ADDRESS.test(address)))
+  const isChecksumValid = bytes.subarray(-CHECKSUM_BYTES).equals(computeChecksum(content));
+  if (
+    !text.startsWith(PREFIX) ||
+    !isChecksumValid ||
+    !addresses.every((address) => ADDRESS_PATTERN.test(address))
+  )
     throw new Error('that is no whole ticket: copy all of it, from `talus init` or `talus ticket`');
   return {
-    mark: content.subarray(0, MARK_BYTES),
-    secret: content.subarray(MARK_BYTES, MARK_BYTES + SECRET_BYTES),
+    fingerprint: content.subarray(0, FINGERPRINT_BYTES),
+    secret: content.subarray(FINGERPRINT_BYTES, FINGERPRINT_BYTES + SECRET_BYTES),
     addresses,
   };
 }
 
 /** Why a shown secret is refused; undefined: it is valid. */
-export function refusalOf(secret: Buffer, authorityKey: string, nowMs: number): string | undefined {
-  const end = secret.subarray(0, END_BYTES);
-  const proof = secret.subarray(END_BYTES);
-  if (secret.length !== SECRET_BYTES || !timingSafeEqual(proof, proofOf(end, authorityKey)))
+export function validateJoinSecret(secret: Buffer, caKey: string, nowMs: number): string | undefined {
+  const expiry = secret.subarray(0, EXPIRY_BYTES);
+  const mac = secret.subarray(EXPIRY_BYTES);
+  if (secret.length !== SECRET_BYTES || !timingSafeEqual(mac, computeMac(expiry, caKey)))
     return 'the ticket is not one of this cluster: make one with `talus ticket` on a machine that belongs to it';
-  const endMs = end.readUInt32BE() * MINUTE_MS;
-  if (nowMs < endMs) return undefined;
-  return `the ticket was valid until ${new Date(endMs).toISOString()}: make another with \`talus ticket\` on a machine of the cluster`;
+  const expiresAtMs = expiry.readUInt32BE() * MINUTE_MS;
+  if (nowMs < expiresAtMs) return undefined;
+  return `the ticket was valid until ${new Date(expiresAtMs).toISOString()}: make another with \`talus ticket\` on a machine of the cluster`;
 }
 
-function proofOf(end: Buffer, authorityKey: string): Buffer {
-  return createHmac('sha256', secretOf(authorityKey, 'ticket')).update(end).digest().subarray(0, PROOF_BYTES);
+function computeMac(expiry: Buffer, caKey: string): Buffer {
+  return createHmac('sha256', deriveSecret(caKey, 'ticket')).update(expiry).digest().subarray(0, MAC_BYTES);
 }
 
-function checksumOf(content: Buffer): Buffer {
+function computeChecksum(content: Buffer): Buffer {
   return createHash('sha256').update(content).digest().subarray(0, CHECKSUM_BYTES);
 }

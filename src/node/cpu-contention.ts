@@ -4,30 +4,33 @@
  *
  * A node multiplies the silence that it announces for a long command by this factor. Otherwise peers would take a starved node for dead.
  */
-import type { ProcessFigures } from './stats/process-stats.js';
+import type { ProcessStats } from './stats/process-stats.js';
 
-type Figures = Pick<ProcessFigures, 'loop' | 'cpu'>;
+type CpuStats = Pick<ProcessStats, 'loop' | 'cpu'>;
 
 /** Least busy time from which a new factor is computed. */
-const WORK_MS_MIN = 100;
-const SLOWNESS_MAX = 20;
+const BUSY_MS_MIN = 100;
+const CONTENTION_FACTOR_MAX = 20;
 
 /** Returns a function that gives the factor since its last measurement, or the previous factor if there was too little work since. */
-export function slownessBy(figures: Figures): () => number {
-  let slowness = 1;
-  let before = timesOf(figures);
+export function createCpuContentionMeter(stats: CpuStats): () => number {
+  let factor = 1;
+  let previous = sampleTimes(stats);
   return () => {
-    const now = timesOf(figures);
-    const busyMs = now.busyMs - before.busyMs;
-    if (busyMs < WORK_MS_MIN) return slowness;
+    const current = sampleTimes(stats);
+    const busyMs = current.busyMs - previous.busyMs;
+    if (busyMs < BUSY_MS_MIN) return factor;
     // Processor time includes other threads and may exceed the loop's busy time, hence the floor of 1.
-    slowness = Math.min(SLOWNESS_MAX, Math.max(1, busyMs / Math.max(1, now.cpuMs - before.cpuMs)));
-    before = now;
-    return slowness;
+    factor = Math.min(
+      CONTENTION_FACTOR_MAX,
+      Math.max(1, busyMs / Math.max(1, current.cpuMs - previous.cpuMs)),
+    );
+    previous = current;
+    return factor;
   };
 }
 
-function timesOf({ loop, cpu }: Figures): { readonly busyMs: number; readonly cpuMs: number } {
+function sampleTimes({ loop, cpu }: CpuStats): { readonly busyMs: number; readonly cpuMs: number } {
   const { user, system } = cpu();
   return { busyMs: loop().busyMs, cpuMs: (user + system) / 1000 };
 }

@@ -9,88 +9,93 @@
 import type { PlacementClient, Topology } from '../cluster/topology.js';
 import type { Connection, RequestHandler } from '../resp/connection.js';
 import type { Reply } from '../resp/reply.js';
-import { createCodec } from '../rpc/codec/raft-codec.js';
-import type { Lane, NodeId, PeerTransport } from '../rpc/transport/transport.js';
+import { createRaftCodec } from '../rpc/codec/raft-codec.js';
+import type { NodeId, PeerTransport, StreamKind } from '../rpc/transport/transport.js';
 import { stateMachine } from '../scripting/state-machine.js';
 import { Checkpointer } from '../slot/checkpoint/checkpointer.js';
 import {
-  appliedIn,
+  appliedIndexLookup,
   finishInstalls,
-  lastMarkedState,
+  maxSnapshotStateId,
   type StoredState,
   type StoredStates,
 } from '../slot/checkpoint/stored-states.js';
 import type { Interval } from '../slot/model/position.js';
-import { Pump } from '../slot/raft-scheduler.js';
+import { RaftScheduler } from '../slot/raft-scheduler.js';
 import { SharedPool } from '../slot/state/pool/shared-pool.js';
 import type { Binlog } from '../storage/binlog/binlog.js';
 import { decodeEntries, encodeEntries } from '../storage/binlog/record.js';
 import type { OpenedBinlog } from '../storage/binlog/recovery.js';
 import type { ViewableEngine } from '../storage/engine/read-view.js';
 import { invariant } from '../util/assert.js';
-import { Access } from './clients/auth/password-verifier.js';
+import { PasswordVerifier } from './clients/auth/password-verifier.js';
 import { Users } from './clients/auth/users.js';
-import { NewDatabases } from './clients/database-creator.js';
-import { SharedScripts } from './clients/script-manager.js';
-import { ClientSession, type Port, type SessionHost } from './clients/session.js';
-import type { ServingView } from './clients/session-deps.js';
+import { DatabaseCreator } from './clients/database-creator.js';
+import { ScriptManager } from './clients/script-manager.js';
+import { ClientSession, type Port, type SessionDeps } from './clients/session.js';
+import type { NodeServices } from './clients/session-deps.js';
 import type { NodeSettings } from './config/settings.js';
 import { ConsistencyChecker } from './consistency/checker.js';
-import { DiskWatch, sampleSpaceDuringStart } from './disk/disk-monitor.js';
+import { DiskMonitor, sampleSpaceDuringStart } from './disk/disk-monitor.js';
 import { openNodeBinlog } from './disk/open-binlog.js';
 import { openNodeEngine } from './disk/open-engine.js';
-import { IDENTITY_FILE, type Identity, identityRow, TOPOLOGY_FILE } from './identity/data-directory.js';
-import { fileKeeper, readJson, registrationKey, writeJson } from './identity/json-files.js';
+import { IDENTITY_FILE, type Identity, TOPOLOGY_FILE, toStoredIdentity } from './identity/data-directory.js';
+import {
+  createRetryingWriter,
+  loadOrCreateRegistrationKey,
+  readJson,
+  writeJson,
+} from './identity/json-files.js';
 import type { NodeSlot } from './node-slot.js';
 import { ClusterClock } from './peers/cluster-clock.js';
 import { HealthMonitor } from './peers/health-monitor.js';
 import { HeartbeatContent } from './peers/heartbeat-content.js';
-import { deliver, type Receivers, tellDown } from './peers/message-dispatch.js';
+import { dispatchPeerMessage, notifyPeerDown, type Receivers } from './peers/message-dispatch.js';
 import { NodeHeartbeat } from './peers/node-heartbeat.js';
 import { Outbox } from './peers/outbox.js';
 import { Reporter } from './peers/reporter.js';
-import { Channels } from './pubsub/pubsub.js';
-import { handAllOver } from './replicas/drain-leaderships.js';
-import { MembershipReconciler } from './replicas/group-maintenance.js';
+import { PubSub } from './pubsub/pubsub.js';
+import { drainLeaderships } from './replicas/drain-leaderships.js';
+import { GroupMaintenance } from './replicas/group-maintenance.js';
 import { ManagerReplica } from './replicas/manager-replica.js';
 import { Readiness } from './replicas/readiness.js';
 import { Replicas } from './replicas/replicas.js';
 import { Snapshots } from './replicas/snapshots.js';
 import { Forwarder } from './routing/forwarder.js';
-import { Leaders } from './routing/leader-cache.js';
+import { LeaderCache } from './routing/leader-cache.js';
 import { Router } from './routing/router.js';
 import { SessionQueue } from './routing/session-queue.js';
-import type { NodeObserver, NodeWorld } from './runtime.js';
+import type { NodeObserver, NodeRuntime } from './runtime.js';
 import { Tracer } from './stats/tracer.js';
-import { nodesOf, peersOf } from './topology/members.js';
+import { memberNodeIds, peerAddresses } from './topology/members.js';
 import { RoutingTopology } from './topology/routing-topology.js';
 import { TopologyFile } from './topology/topology-file.js';
 import { TopologyView } from './topology/topology-view.js';
-import { Units } from './txn/dist-txn-manager.js';
+import { DistTxnManager } from './txn/dist-txn-manager.js';
 
 export type { Identity };
 
 /** Wraps the observer, so that the manager's replica also learns of applied entries and installed snapshots. */
-function withManager(observer: NodeObserver, manager: () => ManagerReplica): NodeObserver {
+function withManagerNotifications(observer: NodeObserver, manager: () => ManagerReplica): NodeObserver {
   return {
     ...observer,
     entryApplied: (slot, entry) => {
-      manager().changed(slot);
+      manager().onSlotChanged(slot);
       observer.entryApplied?.(slot, entry);
     },
     snapshotInstalled: (slot) => {
-      manager().changed(slot);
+      manager().onSlotChanged(slot);
       observer.snapshotInstalled?.(slot);
     },
   };
 }
 
-export class Node implements SessionHost {
+export class Node implements SessionDeps {
   readonly router: Router;
-  readonly leaders: Leaders;
-  readonly access = new Access();
-  readonly databases: NewDatabases;
-  readonly channels: Channels;
+  readonly leaders: LeaderCache;
+  readonly passwordVerifier = new PasswordVerifier();
+  readonly databases: DatabaseCreator;
+  readonly pubsub: PubSub;
   readonly checker: ConsistencyChecker;
   readonly clusterClock: ClusterClock;
   /** The placement manager's slot, for the manager that this node carries. */
@@ -99,19 +104,19 @@ export class Node implements SessionHost {
   readonly users = new Users(this);
   /** A random id of this start of the node; not a member's incarnation. */
   readonly incarnation: string;
-  readonly scripts = new SharedScripts(() => new SessionQueue(this.router, `${this.incarnation}:scripts`));
+  readonly scripts = new ScriptManager(() => new SessionQueue(this.router, `${this.incarnation}:scripts`));
   private identity: Identity | undefined;
   private readonly routing = new RoutingTopology();
-  private adopting: Promise<void> = Promise.resolve();
+  private pendingAdoption: Promise<void> = Promise.resolve();
   /** The newest topology received. It is adopted once the previous one is on disk. */
   private newestTopology = TopologyView.empty.topology;
   private transport: PeerTransport | undefined;
   private outbox: Outbox | undefined;
   private readonly forwarder: Forwarder;
-  private readonly units: Units;
-  private readonly membershipReconciler: MembershipReconciler;
+  private readonly distTxns: DistTxnManager;
+  private readonly membershipReconciler: GroupMaintenance;
   placement: PlacementClient | undefined;
-  private readonly diskWatch: DiskWatch;
+  private readonly diskWatch: DiskMonitor;
   private readonly reporter: Reporter;
   private readonly nodeHeartbeat: NodeHeartbeat;
   private readonly heartbeats: HeartbeatContent;
@@ -121,60 +126,60 @@ export class Node implements SessionHost {
   stopping = false;
   readonly readiness = new Readiness(this);
   private closed = false;
-  private readonly keep: ReturnType<typeof fileKeeper>;
+  private readonly writeWithRetry: ReturnType<typeof createRetryingWriter>;
   private readonly topologyFile: TopologyFile;
 
   private constructor(
-    private readonly world: NodeWorld,
+    private readonly runtime: NodeRuntime,
     readonly settings: NodeSettings,
     readonly engine: ViewableEngine,
     readonly binlog: Binlog,
     readonly replicas: Replicas,
-    private readonly pump: Pump<Reply>,
+    private readonly scheduler: RaftScheduler<Reply>,
     readonly checkpointer: Checkpointer,
     readonly snapshots: Snapshots<Reply>,
-    readonly view: ServingView,
+    readonly view: NodeServices,
     pid: number,
   ) {
-    const { env } = world;
-    this.keep = fileKeeper(env, () => this.closed);
-    this.topologyFile = new TopologyFile(world.files);
+    const { env } = runtime;
+    this.writeWithRetry = createRetryingWriter(env, () => this.closed);
+    this.topologyFile = new TopologyFile(runtime.files);
     this.incarnation = env.random.u32().toString(36) + env.random.u32().toString(36);
     // Nothing can be sent before there are peers.
-    const lane: Pick<PeerTransport, 'send' | 'unsentBytes'> = {
+    const peerSender: Pick<PeerTransport, 'send' | 'unsentBytes'> = {
       send: (to, name, bytes) => this.transport?.send(to, name, bytes) ?? false,
       unsentBytes: (to, name) => this.transport?.unsentBytes(to, name) ?? 0,
     };
-    this.units = new Units({ env, replicas, machine: stateMachine, node: this, fatal: world.fatal });
-    replicas.units = this.units;
-    const tracer = Tracer.of(world, () => this.topologyView.featureLevel);
+    this.distTxns = new DistTxnManager({ env, replicas, stateMachine, node: this, fatal: runtime.fatal });
+    replicas.distTxns = this.distTxns;
+    const tracer = Tracer.create(runtime, () => this.topologyView.featureLevel);
     const { requestTimeoutMs, peerRequestBytesMax } = settings.router;
-    this.forwarder = new Forwarder(env, lane, replicas, requestTimeoutMs, tracer, peerRequestBytesMax);
-    this.channels = new Channels(env, lane, this, view.settings);
-    const checking = { env, engine, replicas, transport: lane, node: this, fatal: world.fatal };
-    this.checker = new ConsistencyChecker(checking);
+    this.forwarder = new Forwarder(env, peerSender, replicas, requestTimeoutMs, tracer, peerRequestBytesMax);
+    this.pubsub = new PubSub(env, peerSender, this, view.settings);
+    const checkerDeps = { env, engine, replicas, transport: peerSender, node: this, fatal: runtime.fatal };
+    this.checker = new ConsistencyChecker(checkerDeps);
     replicas.digests = this.checker.digests;
-    this.clusterClock = ClusterClock.of(env, this, lane);
-    this.heartbeats = new HeartbeatContent(env, replicas, world.slowness);
+    this.clusterClock = ClusterClock.create(env, this, peerSender);
+    this.heartbeats = new HeartbeatContent(env, replicas, runtime.cpuContention);
     this.nodeHeartbeat = new NodeHeartbeat(env, settings.nodeHeartbeat, {
-      sendHeartbeat: () => this.heartbeatDue(),
-      onGone: (peer) => this.peerDown(peer),
-      onBack: (peer) => this.peerUp(peer),
+      sendHeartbeat: () => this.onHeartbeatDue(),
+      onPeerDown: (peer) => this.peerDown(peer),
+      onPeerUp: (peer) => this.peerUp(peer),
     });
-    this.leaders = this.createLeaders(world);
-    this.manager = this.createManagerReplica(world);
+    this.leaders = this.createLeaders(runtime);
+    this.manager = this.createManagerReplica(runtime);
     this.reporter = new Reporter(env, settings.reportIntervalMs, {
       ...{ replicas, engine, health: () => this.health },
-      facts: () => ({ nodeId: this.nodeId, epoch: this.topologyView.epoch, pid }),
+      nodeInfo: () => ({ nodeId: this.nodeId, epoch: this.topologyView.epoch, pid }),
       mismatches: () => this.checker.mismatches,
       send: (report) => {
         if (this.placementUp) this.placement?.report(report);
       },
     });
-    const { leaders, forwarder, reporter, channels, clusterClock, heartbeats, nodeHeartbeat, checker } = this;
-    const codec = createCodec({ encodeEntries, decodeEntries });
+    const { leaders, forwarder, reporter, pubsub, clusterClock, heartbeats, nodeHeartbeat, checker } = this;
+    const codec = createRaftCodec({ encodeEntries, decodeEntries });
     this.receivers = {
-      channels,
+      channels: pubsub,
       checker,
       clusterClock,
       forwarder,
@@ -184,99 +189,112 @@ export class Node implements SessionHost {
       snapshots,
       codec,
     };
-    const parts = { env, replicas, node: this, leaders, forwarder, reporter };
-    this.health = new HealthMonitor({ ...parts, world, nodeHeartbeat });
-    this.diskWatch = new DiskWatch({ ...parts, binlog, checkpointer, fatal: world.fatal });
-    this.membershipReconciler = new MembershipReconciler(parts);
-    this.databases = new NewDatabases(env, settings.databases, this);
+    const deps = { env, replicas, node: this, leaders, forwarder, reporter };
+    this.health = new HealthMonitor({ ...deps, runtime, nodeHeartbeat });
+    this.diskWatch = new DiskMonitor({ ...deps, binlog, checkpointer, fatal: runtime.fatal });
+    this.membershipReconciler = new GroupMaintenance(deps);
+    this.databases = new DatabaseCreator(env, settings.databases, this);
     this.router = new Router(env, this, replicas, forwarder, leaders, settings.router, tracer);
   }
 
-  private createLeaders({ env }: NodeWorld): Leaders {
-    return new Leaders(env, {
+  private createLeaders({ env }: NodeRuntime): LeaderCache {
+    return new LeaderCache(env, {
       membersOf: (groupId) => this.members(groupId),
       // This node's own replica is asked like the others: in a group of one it is the only one that knows.
-      ask: (nodeId, groupId, answer) => {
-        if (nodeId === this.nodeId) answer(this.replicas.leadership(groupId));
-        else this.forwarder.ask(nodeId, groupId, answer);
+      queryLeader: (nodeId, groupId, onReply) => {
+        if (nodeId === this.nodeId) onReply(this.replicas.leadership(groupId));
+        else this.forwarder.queryLeader(nodeId, groupId, onReply);
       },
     });
   }
 
-  private createManagerReplica(world: NodeWorld): ManagerReplica {
+  private createManagerReplica(runtime: NodeRuntime): ManagerReplica {
     return new ManagerReplica({
-      env: world.env,
+      env: runtime.env,
       replicas: this.replicas,
       leaders: this.leaders,
       nodeId: () => this.nodeId,
       topology: () => this.topologyView,
       sessionAddress: () => this.placement?.sessionAddress,
-      announcedManager: (nodeId) => world.announcedManager?.(nodeId, this.topologyView.node(nodeId)?.boot),
+      announcedManagerAddress: (nodeId) =>
+        runtime.announcedManagerAddress?.(nodeId, this.topologyView.node(nodeId)?.boot),
     });
   }
 
   /** Opens the node's data and starts all parts. Rejects with a message for the operator. */
   static async open(
-    world: NodeWorld,
+    runtime: NodeRuntime,
     settings: NodeSettings,
-    makeView: (node: () => Node) => ServingView,
+    createView: (node: () => Node) => NodeServices,
     pid: number,
     observer: NodeObserver = {},
   ): Promise<Node> {
-    const { env } = world;
-    const observers = withManager(observer, () => node.manager);
-    const { engine, states, notes } = await openNodeEngine(world);
-    const checkpointer = new Checkpointer(env, engine, settings.checkpoint, states.lastStateId, world.fatal);
-    const onPinned = (): void => void checkpointer.round();
-    const recovery = await openNodeBinlog(world, { ...settings.binlog, onPinned }, appliedIn(states));
+    const { env } = runtime;
+    const observers = withManagerNotifications(observer, () => node.manager);
+    const { engine, states, notes: corruptionLog } = await openNodeEngine(runtime);
+    const checkpointer = new Checkpointer(
+      env,
+      engine,
+      settings.checkpoint,
+      states.lastStateId,
+      runtime.fatal,
+    );
+    const onPinned = (): void => void checkpointer.runRound();
+    const recovery = await openNodeBinlog(
+      runtime,
+      { ...settings.binlog, onPinned },
+      appliedIndexLookup(states),
+    );
     const { binlog } = recovery;
-    checkpointer.skipStateIds(lastMarkedState(recovery.replicas.values()));
-    const pump = new Pump<Reply>(env, binlog, settings.tickMs, world.fatal, () => node.outbox?.flush());
-    const shared = { env, engine, checkpointer, fatal: world.fatal };
+    checkpointer.skipStateIds(maxSnapshotStateId(recovery.replicas.values()));
+    const scheduler = new RaftScheduler<Reply>(env, binlog, settings.tickMs, runtime.fatal, () =>
+      node.outbox?.flush(),
+    );
+    const shared = { env, engine, checkpointer, fatal: runtime.fatal };
     const snapshots = new Snapshots<Reply>({
       ...shared,
       settings: settings.snapshot,
-      slotOf: (groupId) => replicas.get(groupId),
-      send: (to, lane, bytes) => node.transport?.send(to, lane, bytes) ?? false,
+      getSlot: (groupId) => replicas.get(groupId),
+      send: (to, stream, bytes) => node.transport?.send(to, stream, bytes) ?? false,
       isReachable: (nodeId) => node.isReachable(nodeId),
-      isToBeSplit: (groupId) => node.topologyView.cutOf(groupId) !== undefined,
+      hasPendingSplit: (groupId) => node.topologyView.plannedSplit(groupId) !== undefined,
       diskLow: () => replicas.diskLow,
-      installed: (slot) => observers.snapshotInstalled?.(slot),
-      damaged: (slot, why) => replicas.shut(slot, why),
+      onInstalled: (slot) => observers.snapshotInstalled?.(slot),
+      onCorrupt: (slot, reason) => replicas.quarantine(slot, reason),
     });
     const replicas = new Replicas({
       ...shared,
       binlog,
-      pump,
-      machineIn: (place) => node.view.costs.around(stateMachine, place),
-      ...{ settings: settings.slot, pool: new SharedPool(settings.slot), notes },
+      scheduler,
+      stateMachineFor: (scope) => node.view.costs.instrument(stateMachine, scope),
+      ...{ settings: settings.slot, pool: new SharedPool(settings.slot), corruptionLog },
       snapshots,
-      post: (to, groupId, message) => node.outbox?.post(to, groupId, message),
-      leaderHeard: (groupId, leader) => node.leaders.learn(groupId, leader),
+      sendRaftMessage: (to, groupId, message) => node.outbox?.enqueue(to, groupId, message),
+      onLeaderDiscovered: (groupId, leader) => node.leaders.update(groupId, leader),
       statusChanged: (slot) => {
-        node.slotChanged(slot);
+        node.onSlotChanged(slot);
         observers.statusChanged?.(slot);
       },
       entryApplied: (slot, entry) => observers.entryApplied?.(slot, entry),
-      channels: () => node.channels,
+      channels: () => node.pubsub,
       wakeClient: (groupId, waiter) => node.forwarder.wakeClient(groupId, waiter),
       isDown: (nodeId) => nodeId !== node.nodeId && !node.isReachable(nodeId),
       announceBusy: (forMs) => node.sendHeartbeat(forMs),
       featureLevel: () => node.topologyView.featureLevel,
       clusterTime: (atMs) => node.clusterClock.timeAt(atMs),
       intervalOf: (groupId) => node.topologyView.intervalOf(groupId),
-      rollbackGuard: world.rollbackGuard,
+      rollbackGuard: runtime.rollbackGuard,
     });
     const node: Node = new Node(
-      world,
+      runtime,
       settings,
       engine,
       binlog,
       replicas,
-      pump,
+      scheduler,
       checkpointer,
       snapshots,
-      makeView(() => node),
+      createView(() => node),
       pid,
     );
     await node.recover(recovery, states);
@@ -309,11 +327,11 @@ export class Node implements SessionHost {
   }
 
   wallMs(): number {
-    return this.world.env.wallMs();
+    return this.runtime.env.wallMs();
   }
 
   monotonicMs(): number {
-    return this.world.env.monotonicMs();
+    return this.runtime.env.monotonicMs();
   }
 
   /** A new client connection's handler. */
@@ -322,15 +340,15 @@ export class Node implements SessionHost {
   }
 
   /** Hands leaderships over to other nodes, for at most `timeoutMs`. */
-  async resign(timeoutMs: number): Promise<void> {
+  async transferLeaderships(timeoutMs: number): Promise<void> {
     this.stopping = true;
     // Announce the stop at once, or other stopping nodes would hand their leaderships over to this one.
     this.sendHeartbeat();
     // PM would give leaderships to a node that has none, but not to one that has closed its session.
     await this.placement?.close();
-    const { replicas, nodeHeartbeat, world } = this;
+    const { replicas, nodeHeartbeat, runtime } = this;
     const desired = (groupId: number) => this.topologyView.desired(groupId);
-    await handAllOver({ env: world.env, replicas, nodeHeartbeat, desired }, timeoutMs);
+    await drainLeaderships({ env: runtime.env, replicas, nodeHeartbeat, desired }, timeoutMs);
   }
 
   /** Stops everything and closes the disk; nothing acknowledged depends on this. */
@@ -341,17 +359,17 @@ export class Node implements SessionHost {
     this.diskWatch.close();
     this.nodeHeartbeat.close();
     this.membershipReconciler.close();
-    this.units.close();
+    this.distTxns.close();
     this.checker.close();
     this.binlog.stopWaiting();
     this.engine.stopWaiting?.();
     await this.placement?.close();
-    await this.adopting;
-    this.pump.close();
-    this.replicas.reshapes.close();
+    await this.pendingAdoption;
+    this.scheduler.close();
+    this.replicas.splitMergeApplier.close();
     await this.snapshots.close();
     // A last checkpoint spares the next start a replay. It must come before the slots close, which can't be checkpointed afterwards.
-    await this.checkpointer.round();
+    await this.checkpointer.runRound();
     await this.checkpointer.close();
     for (const slot of this.replicas.all) slot.close();
     await this.transport?.close();
@@ -362,9 +380,9 @@ export class Node implements SessionHost {
 
   /** Finishes what a crash has interrupted, and starts all parts. */
   private async recover(recovery: OpenedBinlog, states: StoredStates): Promise<void> {
-    if (recovery.replicasMayBeMissing) this.replicas.unidentified.suspect(recovery.damage[0]!);
+    if (recovery.replicasMayBeMissing) this.replicas.unidentified.suspectLoss(recovery.corruption[0]!);
     const stored = await finishInstalls(this.engine, states, recovery.replicas.values());
-    const stopSampling = sampleSpaceDuringStart({ env: this.world.env, binlog: this.binlog });
+    const stopSampling = sampleSpaceDuringStart({ env: this.runtime.env, binlog: this.binlog });
     await this.start(recovery.replicas, stored).finally(stopSampling);
   }
 
@@ -372,70 +390,73 @@ export class Node implements SessionHost {
     recovered: OpenedBinlog['replicas'],
     stored: ReadonlyMap<number, StoredState>,
   ): Promise<void> {
-    this.identity = await readJson<Identity>(this.world.files, IDENTITY_FILE);
+    this.identity = await readJson<Identity>(this.runtime.files, IDENTITY_FILE);
     const topology = await this.topologyFile.read();
     if (topology !== undefined) this.routing.adopt(new TopologyView(topology));
     for (const replica of recovered.values())
       await this.replicas.reopen(replica, stored.get(replica.replicaId));
-    await this.replicas.settleDamage(this.topologyView, this.nodeId);
-    this.pump.start();
+    await this.replicas.finishRecovery(this.topologyView, this.nodeId);
+    this.scheduler.start();
     this.nodeHeartbeat.start();
     this.checkpointer.start();
-    if (this.identity !== undefined) await this.meetPeers(this.identity);
-    if (topology !== undefined) await this.follow();
-    this.startPlacement(await registrationKey(this.world.files, this.world.env.random));
+    if (this.identity !== undefined) await this.connectToPeers(this.identity);
+    if (topology !== undefined) await this.applyTopology();
+    this.startPlacement(await loadOrCreateRegistrationKey(this.runtime.files, this.runtime.env.random));
     this.reporter.start();
     this.diskWatch.start();
     this.membershipReconciler.start();
-    this.units.start();
+    this.distTxns.start();
     this.checker.start();
   }
 
   private startPlacement(registrationKey: string): void {
-    this.placement = this.world.placement(registrationKey, this.identity);
+    this.placement = this.runtime.placement(registrationKey, this.identity);
     this.placement.start({
-      onRegistered: (identity) => this.registered(identity),
+      onRegistered: (identity) => this.onRegistered(identity),
       onTopology: (topology) => void this.adopt(topology),
-      onTransfers: (orders) => this.diskWatch.transfer(orders),
+      onTransfers: (orders) => this.diskWatch.executeTransferOrders(orders),
       onNotice: (text) => this.readiness.setNotice(text),
       onUp: () => {
         this.placementUp = true;
         this.reporter.report();
       },
-      onDown: (why) => {
-        if (this.placementUp) this.world.env.log.warn('placement manager lost; running on', { why });
+      onDown: (reason) => {
+        if (this.placementUp)
+          this.runtime.env.log.warn('placement manager lost; running on', { why: reason });
         this.placementUp = false;
       },
     });
   }
 
-  private async registered(identity: Identity): Promise<void> {
+  private async onRegistered(identity: Identity): Promise<void> {
     if (this.closed || this.identity !== undefined) return;
-    const { files, name } = this.world;
-    await this.keep(IDENTITY_FILE, () => writeJson(files, IDENTITY_FILE, identityRow(identity, name)));
+    const { files, name } = this.runtime;
+    await this.writeWithRetry(IDENTITY_FILE, () =>
+      writeJson(files, IDENTITY_FILE, toStoredIdentity(identity, name)),
+    );
     if (this.closed) return;
     this.identity = identity;
-    await this.meetPeers(identity).catch(this.world.fatal);
+    await this.connectToPeers(identity).catch(this.runtime.fatal);
   }
 
-  private async meetPeers(identity: Identity): Promise<void> {
-    const transport = await this.world.connectPeers(identity);
+  private async connectToPeers(identity: Identity): Promise<void> {
+    const transport = await this.runtime.connectPeers(identity);
     transport.handlers = {
-      onMessage: (from, lane, message) => this.received(from, lane, message),
-      onUp: (peer) => this.nodeHeartbeat.connected(peer),
-      onDown: (peer) => this.nodeHeartbeat.disconnected(peer),
+      onMessage: (from, stream, message) => this.onPeerMessage(from, stream, message),
+      onUp: (peer) => this.nodeHeartbeat.onConnected(peer),
+      onDown: (peer) => this.nodeHeartbeat.onDisconnected(peer),
     };
     this.transport = transport;
     this.outbox = new Outbox(transport, this.receivers.codec);
   }
 
   /** Starts a new placement manager here from `topology`, after the former one's metadata was lost or moved. Rejects unless the epoch is newer. */
-  async beginManager(topology: Topology): Promise<void> {
+  async initializeManager(topology: Topology): Promise<void> {
     const { clusterId, epoch } = topology;
     if (clusterId !== this.clusterId) throw new Error(`the node belongs to cluster ${this.clusterId}`);
     if (epoch <= this.topologyView.epoch)
       throw new Error(`the node knows epoch ${this.topologyView.epoch}, which is newer than ${epoch}`);
-    this.world.env.log.warn('the placement manager begins anew on this node', { epoch });
+    this.runtime.env.log.warn('the placement manager begins anew on this node', { epoch });
     await this.adopt(topology);
   }
 
@@ -445,13 +466,15 @@ export class Node implements SessionHost {
    */
   private adopt(topology: Topology): Promise<void> {
     if (topology.epoch > this.newestTopology.epoch) this.newestTopology = topology;
-    this.adopting = this.adopting.then(() => this.adoptNow(this.newestTopology)).catch(this.world.fatal);
-    return this.adopting;
+    this.pendingAdoption = this.pendingAdoption
+      .then(() => this.adoptNow(this.newestTopology))
+      .catch(this.runtime.fatal);
+    return this.pendingAdoption;
   }
 
   private async adoptNow(topology: Topology): Promise<void> {
     if (this.closed || topology.epoch <= this.topologyView.epoch) return;
-    await this.keep(TOPOLOGY_FILE, () => this.topologyFile.save(topology));
+    await this.writeWithRetry(TOPOLOGY_FILE, () => this.topologyFile.save(topology));
     if (this.closed) return;
     const { epoch } = this.topologyView;
     invariant(topology.epoch > epoch, 'two topologies were adopted at once', { epoch, next: topology.epoch });
@@ -461,67 +484,67 @@ export class Node implements SessionHost {
     this.databases.topologyChanged();
     this.users.topologyChanged();
     this.reporter.epochChanged();
-    await this.follow();
+    await this.applyTopology();
   }
 
   rangeReported(groupId: number, range: Interval, epoch: number): void {
     this.routing.rangeReported(groupId, range, epoch);
   }
 
-  private async follow(): Promise<void> {
+  private async applyTopology(): Promise<void> {
     const { nodes, removedNodeIds } = this.topologyView.topology;
     const members = nodes.map(({ nodeId }) => nodeId);
-    this.transport?.setPeers(peersOf(nodes, this.nodeId), removedNodeIds, members);
-    this.channels.topologyChanged(nodes);
-    await this.replicas.follow(this.topologyView, this.nodeId);
+    this.transport?.setPeers(peerAddresses(nodes, this.nodeId), removedNodeIds, members);
+    this.pubsub.topologyChanged(nodes);
+    await this.replicas.applyTopology(this.topologyView, this.nodeId);
   }
 
-  private received(from: NodeId, lane: Lane, message: Buffer): void {
+  private onPeerMessage(from: NodeId, stream: StreamKind, message: Buffer): void {
     if (this.closed) return;
-    if (lane === 'control') this.nodeHeartbeat.heard(from);
+    if (stream === 'control') this.nodeHeartbeat.onMessage(from);
     try {
-      deliver(this.receivers, from, lane, message);
-    } catch (why) {
+      dispatchPeerMessage(this.receivers, from, stream, message);
+    } catch (error) {
       // Invalid messages of a peer are ignored; a broken invariant of our own stops the process.
-      if ((why as Error).name !== 'FormatError') return this.world.fatal(why);
-      this.world.env.log.error('malformed message from a peer', { from, lane, why: String(why) });
+      if ((error as Error).name !== 'FormatError') return this.runtime.fatal(error);
+      this.runtime.env.log.error('malformed message from a peer', { from, lane: stream, why: String(error) });
     }
   }
 
   private peerDown(peer: NodeId): void {
     this.leaders.forgetNode(peer);
-    tellDown(this.receivers, peer);
-    this.carrierChanged(peer, true);
+    notifyPeerDown(this.receivers, peer);
+    this.notifyManagerReachability(peer, true);
   }
 
   private peerUp(peer: NodeId): void {
-    for (const part of [this.clusterClock, this.heartbeats, this.channels]) part.peerUp(peer);
-    this.carrierChanged(peer, false);
+    for (const part of [this.clusterClock, this.heartbeats, this.pubsub]) part.peerUp(peer);
+    this.notifyManagerReachability(peer, false);
   }
 
   /** Tells the placement client that a peer which carries the manager has failed or is back. */
-  private carrierChanged(peer: NodeId, isGone: boolean): void {
+  private notifyManagerReachability(peer: NodeId, isDown: boolean): void {
     const address = this.manager.groupId === undefined ? undefined : this.topologyView.managerAddress(peer);
-    if (address !== undefined) this.placement?.carrierChanged?.(address, isGone);
+    if (address !== undefined) this.placement?.onPmNodeLivenessChanged?.(address, isDown);
   }
 
-  private heartbeatDue(): void {
+  private onHeartbeatDue(): void {
     this.sendHeartbeat();
     this.clusterClock.tick();
   }
 
   /** Sends a heartbeat to every peer. `busyMs` announces a long command, during which no heartbeat follows. */
   sendHeartbeat(busyMs = 0): void {
-    const word = this.heartbeats.next(this.stopping, busyMs);
+    const heartbeat = this.heartbeats.encodeNext(this.stopping, busyMs);
     for (const { nodeId } of this.topologyView.topology.nodes) {
-      if (nodeId !== this.nodeId) this.transport?.send(nodeId, 'control', word);
+      if (nodeId !== this.nodeId) this.transport?.send(nodeId, 'control', heartbeat);
     }
   }
 
-  private slotChanged(slot: NodeSlot): void {
+  private onSlotChanged(slot: NodeSlot): void {
     this.snapshots.slotChanged(slot);
-    this.manager.changed(slot);
-    this.leaders.learn(slot.descriptor.groupId, this.replicas.leadership(slot.descriptor.groupId));
+    this.manager.onSlotChanged(slot);
+    this.leaders.update(slot.descriptor.groupId, this.replicas.leadership(slot.descriptor.groupId));
     this.readiness.update();
     this.reporter.soon();
   }
@@ -529,7 +552,7 @@ export class Node implements SessionHost {
   /** Nodes that have a replica of the group, or will have one soon. */
   members(groupId: number): readonly number[] {
     const configuration = this.replicas.get(groupId)?.status.configuration;
-    const place = this.topologyView.place(groupId) ?? this.topology().place(groupId);
-    return nodesOf(place?.group, configuration);
+    const location = this.topologyView.locate(groupId) ?? this.topology().locate(groupId);
+    return memberNodeIds(location?.group, configuration);
   }
 }

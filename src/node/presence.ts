@@ -4,7 +4,7 @@
  */
 import type { Boot } from '../cluster/topology.js';
 import {
-  carriedManagers,
+  builtInPmAddresses,
   isWildcard,
   managerAddress,
   ownManagerAddress,
@@ -19,13 +19,13 @@ import type { TransportLimits } from '../rpc/transport/limits.js';
 import { type Env, every, type Timer } from '../runtime/env.js';
 import { nodeFiles } from '../storage/node-files.js';
 import type { NodeConfig } from './config/config.js';
-import { addressOf } from './disk/data-directory-check.js';
-import { raiseBoot } from './identity/data-directory.js';
+import { advertisedAddress } from './disk/data-directory-check.js';
+import { incrementBootCounter } from './identity/data-directory.js';
 import { RollbackGuard } from './identity/rollback-guard.js';
-import { bootFileIdIn, RunHistory, TICK_INTERVAL_MS } from './identity/run-history.js';
+import { RunHistory, readBootFileId, TICK_INTERVAL_MS } from './identity/run-history.js';
 import type { Identity, Node } from './node.js';
 
-export interface PresenceParts {
+export interface PresenceDeps {
   readonly config: NodeConfig;
   readonly env: Env;
   readonly security: Security;
@@ -35,34 +35,34 @@ export interface PresenceParts {
 }
 
 export class Presence {
-  private readonly book = new AddressBook();
+  private readonly addressBook = new AddressBook();
   private readonly timer: Timer;
   private discovery: Discovery | undefined;
   private nodeId = 0;
   private recordsWritten = 0;
 
   private constructor(
-    private readonly parts: PresenceParts,
+    private readonly deps: PresenceDeps,
     readonly boot: Boot,
     private readonly history: RunHistory,
     readonly rollbackGuard: RollbackGuard,
   ) {
     history.onRollback = (evidence) => void rollbackGuard.activate(evidence);
-    this.timer = every(parts.env, TICK_INTERVAL_MS, () => this.tick());
+    this.timer = every(deps.env, TICK_INTERVAL_MS, () => this.tick());
   }
 
   /** Gives this start its number. `last` is the previous start with this data directory. */
-  static async begin(parts: PresenceParts, last: Boot | undefined): Promise<Presence> {
-    const { config, env } = parts;
+  static async start(deps: PresenceDeps, previousBoot: Boot | undefined): Promise<Presence> {
+    const { config, env } = deps;
     const files = nodeFiles(config.dataDir);
     const history = await RunHistory.read(files, env);
     const guard = await RollbackGuard.read(files, env);
-    const isCopy = history.isUncleanCopy(last, await bootFileIdIn(config.dataDir));
+    const isCopy = history.isUncleanCopy(previousBoot, await readBootFileId(config.dataDir));
     if (isCopy)
       await guard.activate('the data directory is a copy of a node that was running or had crashed');
-    const boot = await raiseBoot(files, last, env.random);
-    await history.begin(boot, await bootFileIdIn(config.dataDir), isCopy);
-    return new Presence(parts, boot, history, guard);
+    const boot = await incrementBootCounter(files, previousBoot, env.random);
+    await history.recordBoot(boot, await readBootFileId(config.dataDir), isCopy);
+    return new Presence(deps, boot, history, guard);
   }
 
   /** Serves the address service on the peer port and the manager port. */
@@ -72,23 +72,31 @@ export class Presence {
   connect(
     identity: Identity,
     limits: Partial<TransportLimits>,
-    outdated: (why: string) => void,
+    onOutdated: (reason: string) => void,
   ): GrpcTransport {
-    const { config, env, security, node, placement } = this.parts;
-    const { boot, book } = this;
-    const { host, peerPort, managerPort = 0 } = addressOf(config);
-    const own = { nodeId: identity.nodeId, bootNumber: boot.number, host, peerPort, managerPort };
+    const { config, env, security, node, placement } = this.deps;
+    const { boot, addressBook } = this;
+    const { host, peerPort, managerPort = 0 } = advertisedAddress(config);
+    const ownLocation = { nodeId: identity.nodeId, bootNumber: boot.number, host, peerPort, managerPort };
     const transport = new GrpcTransport({
-      ...{ env, security, outdated, book, limits },
-      identity: { ...identity, boot, location: own },
+      ...{ env, security, onOutdated, addressBook, limits },
+      identity: { ...identity, boot, location: ownLocation },
       runMarks: this.history,
     });
     this.nodeId = identity.nodeId;
     const hasSeparatePm = (): boolean => node() !== undefined && node()!.manager.groupId === undefined;
     this.discovery = new Discovery({
-      ...{ env, security, book, own, clusterId: identity.clusterId, bootId: boot.id, seeds: config.pm },
-      peerAddresses: () => transport.dialledAddresses,
-      isComplete: () => transport.areAllUp && node()?.placementUp === true,
+      ...{
+        env,
+        security,
+        addressBook,
+        ownLocation,
+        clusterId: identity.clusterId,
+        bootId: boot.id,
+        seeds: config.pm,
+      },
+      peerAddresses: () => transport.dialedAddresses,
+      isFullyConnected: () => transport.areAllPeersUp && node()?.placementUp === true,
       pmAddress: () => (hasSeparatePm() ? placement()?.sessionAddress : undefined),
       onPmAddress: (address) => placement()?.follow(address),
     });
@@ -97,26 +105,29 @@ export class Presence {
   }
 
   /** The manager address that a node has announced since the topology recorded its start `storedBoot`, if any. */
-  announcedManager(nodeId: number, storedBoot: Boot | undefined): string | undefined {
-    const { config } = this.parts;
+  announcedManagerAddress(nodeId: number, storedBoot: Boot | undefined): string | undefined {
+    const { config } = this.deps;
     if (nodeId === this.nodeId) return config.manager ? ownManagerAddress(config) : undefined;
-    const location = this.book.greeting(nodeId, storedBoot?.number);
+    const location = this.addressBook.announcedLocation(nodeId, storedBoot?.number);
     return location?.managerPort ? managerAddress(location) : undefined;
   }
 
   /** The options of the placement client that say where managers may be, and what to report about this start. */
-  placementOptions(): Pick<PlacementClientOptions, 'learnt' | 'ownManager' | 'boot' | 'rollbackWarning'> {
-    const { config, node } = this.parts;
+  placementOptions(): Pick<
+    PlacementClientOptions,
+    'discoveredAddresses' | 'ownManager' | 'boot' | 'rollbackWarning'
+  > {
+    const { config, node } = this.deps;
     const loopback = hostPort('127.0.0.1', config.managerPort);
     return {
       boot: this.boot,
       rollbackWarning: () => this.rollbackGuard.warning,
       ...(config.manager &&
         isWildcard(config.host) && { ownManager: { address: ownManagerAddress(config), loopback } }),
-      learnt: () => {
-        const stored = carriedManagers(node()?.topology().known);
+      discoveredAddresses: () => {
+        const stored = builtInPmAddresses(node()?.topology().known);
         if (stored.length === 0) return stored;
-        const announced = this.book.newest().filter(({ managerPort }) => managerPort !== 0);
+        const announced = this.addressBook.latestLocations().filter(({ managerPort }) => managerPort !== 0);
         return [...announced.map((location) => managerAddress(location)!), ...stored];
       },
     };
@@ -126,13 +137,13 @@ export class Presence {
   async close(): Promise<void> {
     this.timer.cancel();
     this.discovery?.close();
-    await this.history.end();
+    await this.history.recordCleanShutdown();
   }
 
   private tick(): void {
-    const node = this.parts.node();
+    const node = this.deps.node();
     if (node === undefined) return;
-    const { records } = node.binlog.figures;
+    const { records } = node.binlog.stats;
     void this.history.tick(records !== this.recordsWritten);
     this.recordsWritten = records;
     // A manager without a leader may serve an old topology.

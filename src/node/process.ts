@@ -4,16 +4,16 @@
 import type { TlsOptions } from 'node:tls';
 import type { MetadataSlot } from '../cluster/metadata-slot.js';
 import type { Boot, Topology } from '../cluster/topology.js';
-import { keepCertificate, renewCertificate } from '../join/certificate-renewal.js';
+import { renewCertificate, startCertificateRenewal } from '../join/certificate-renewal.js';
 import type { Connection, RequestHandler } from '../resp/connection.js';
 import { RespServer } from '../resp/server.js';
 import { ReplyWriter } from '../resp/writer.js';
 import type { OpsHttp } from '../rpc/http/ops-http.js';
-import type { ShownCertificate } from '../rpc/http/same-port-tls.js';
+import type { ServerCertificate } from '../rpc/http/same-port-tls.js';
 import { probePort } from '../rpc/net/port-probe.js';
 import { GrpcPlacementClient } from '../rpc/placement/placement-client.js';
-import { isLoopback, type Security, securityOf } from '../rpc/security/credentials.js';
-import { followSecretFiles } from '../rpc/security/secret-files.js';
+import { isLoopback, loadSecurityFromSettings, type Security } from '../rpc/security/credentials.js';
+import { watchSecretFiles } from '../rpc/security/secret-files.js';
 import type { ExchangeHandler } from '../rpc/services/address-service.js';
 import type { ContinuePass } from '../rpc/services/consistency-service.js';
 import { type PeerServer, startPeerServer } from '../rpc/services/peer-server.js';
@@ -21,52 +21,67 @@ import type { GrpcTransport } from '../rpc/transport/grpc-transport.js';
 import type { PeerTransport } from '../rpc/transport/transport.js';
 import { type Env, pause, silentLog } from '../runtime/env.js';
 import { memoryLimits } from '../runtime/memory-limit.js';
-import { openProcessFolder, stopSignal } from '../runtime/process.js';
-import { awakeMs, latelyAwakeMs, systemEnv } from '../runtime/system-env.js';
-import { isDamage } from '../storage/corruption.js';
+import { openProcessDirectory, waitForStopSignal } from '../runtime/process.js';
+import { awakeMs, cachedAwakeMs, systemEnv } from '../runtime/system-env.js';
+import { isCorruption } from '../storage/corruption.js';
 import { DiskFull } from '../storage/disk-full.js';
-import { RESERVED_SHARE } from '../storage/disk-space.js';
+import { CRITICAL_FRACTION } from '../storage/disk-space.js';
 import type { Engine } from '../storage/engine/engine.js';
-import { openSteadyEngine } from '../storage/engine/reopening-engine.js';
+import { openReopeningEngine } from '../storage/engine/reopening-engine.js';
 import { nodeFiles } from '../storage/node-files.js';
 import { ActivityReader } from './admin/activity.js';
-import { diskFigures } from './admin/disk-stats.js';
+import { diskStats } from './admin/disk-stats.js';
 import { startNodeHttp } from './admin/http.js';
-import { nodeView } from './admin/node-services.js';
-import { admitGuarded } from './clients/auth/protected-mode.js';
-import { type ClientTls, followClientTls } from './clients/auth/tls.js';
+import { createNodeServices } from './admin/node-services.js';
+import { withProtectedMode } from './clients/auth/protected-mode.js';
+import { type ClientTls, watchClientTls } from './clients/auth/tls.js';
 import { ClientSession, type Port } from './clients/session.js';
-import { EarlyHost } from './clients/startup-deps.js';
-import { type NodeConfig, settingsOf } from './config/config.js';
-import { warnOfSettings } from './config/config-warnings.js';
+import { StartupSessionDeps } from './clients/startup-deps.js';
+import { type NodeConfig, toNodeSettings } from './config/config.js';
+import { logConfigWarnings } from './config/config-warnings.js';
 import { nodeMemoryBytes, queueBytesMax } from './config/memory-defaults.js';
-import { openingBytes, openTablesMax, transportLimits, writeBufferBytes } from './config/memory-limits.js';
-import { slownessBy } from './cpu-contention.js';
-import { bootstrap, bootstrapNotes } from './disk/bootstrap.js';
-import { addressOf, admitDataFolder, type Ports, portsOf } from './disk/data-directory-check.js';
-import { type EngineFolder, engineOf, type NodeDisk, suspectEngine } from './disk/engine-lifecycle.js';
-import { registrationKey } from './identity/json-files.js';
+import {
+  engineOpenDiskBytes,
+  openTablesMax,
+  transportLimits,
+  writeBufferBytes,
+} from './config/memory-limits.js';
+import { createCpuContentionMeter } from './cpu-contention.js';
+import { bootstrap, bootstrapWarnings } from './disk/bootstrap.js';
+import {
+  advertisedAddress,
+  checkDataDirectory,
+  type Ports,
+  resolvePorts,
+} from './disk/data-directory-check.js';
+import {
+  createEngineOpener,
+  type EngineOpener,
+  markEngineSuspect,
+  type NodeDisk,
+} from './disk/engine-lifecycle.js';
+import { loadOrCreateRegistrationKey } from './identity/json-files.js';
 import { type Identity, Node } from './node.js';
 import { Presence } from './presence.js';
-import { ledSlotsOf } from './replicas/backup-reader.js';
-import type { NodeWorld } from './runtime.js';
-import { requireFreeEngine, requirePorts } from './startup-checks.js';
-import type { ProcessFigures } from './stats/process-stats.js';
+import { createBackupReader } from './replicas/backup-reader.js';
+import type { NodeRuntime } from './runtime.js';
+import { requirePorts, requireUnlockedEngine } from './startup-checks.js';
+import type { ProcessStats } from './stats/process-stats.js';
 import type { Counters } from './stats/rates.js';
-import { SpanSender } from './stats/span-exporter.js';
-import { ownProcess } from './stats/system-stats.js';
+import { SpanExporter } from './stats/span-exporter.js';
+import { createSystemStats } from './stats/system-stats.js';
 import { readTopology } from './topology/topology-file.js';
 
 /** How long a stopping node tries to hand its leaderships over. */
-const RESIGN_MS = 2000;
-const CONNECTIONS_LEFT_CHECK_MS = 50;
+const LEADERSHIP_TRANSFER_TIMEOUT_MS = 2000;
+const DRAIN_POLL_MS = 50;
 
 /** The parts of a node that a manager inside it uses. */
-export interface ManagerCarrier {
+export interface BuiltInManagerDeps {
   readonly slot: MetadataSlot;
   readonly env: Env;
   readonly security: Security;
-  readonly clientCertificate: (() => ShownCertificate) | undefined;
+  readonly clientCertificate: (() => ServerCertificate) | undefined;
   readonly registrationKey: string;
   clusterId(): string;
   topology(): Topology;
@@ -76,7 +91,7 @@ export interface ManagerCarrier {
 }
 
 /** Starts the manager; resolves when its ports are open. */
-export type StartManager = (node: ManagerCarrier) => Promise<{ close(): Promise<void> }>;
+export type StartManager = (node: BuiltInManagerDeps) => Promise<{ close(): Promise<void> }>;
 
 /** Runs until SIGTERM or SIGINT. Rejects with one line when it cannot start. `notes`: warnings about the configuration, for the log. */
 export async function runNode(
@@ -85,58 +100,61 @@ export async function runNode(
   disk = realDisk(config),
   startManager?: StartManager,
 ): Promise<void> {
-  const stopped = stopSignal();
+  const stopped = waitForStopSignal();
   await renewCertificate(config, systemEnv(silentLog).wallMs());
-  const { boot, identity } = await admitDataFolder(config, addressOf(config));
+  const { boot, identity } = await checkDataDirectory(config, advertisedAddress(config));
   await requirePorts(config);
-  await requireFreeEngine(config);
+  await requireUnlockedEngine(config);
   if (identity === undefined && !(await bootstrap(config, stopped))) return;
-  const folder = await openProcessFolder({ ...config, process: config.name });
-  const env = systemEnv(folder.log);
-  for (const note of [...notes, ...(await bootstrapNotes(config))]) env.log.warn(note);
-  warnOfSettings(config, env);
-  const fatal = (why: unknown): void => {
+  const directory = await openProcessDirectory({ ...config, process: config.name });
+  const env = systemEnv(directory.log);
+  for (const note of [...notes, ...(await bootstrapWarnings(config))]) env.log.warn(note);
+  logConfigWarnings(config, env);
+  const fatal = (error: unknown): void => {
     // A write that waits for disk space throws this only when the process stops. Its data is in the binlog, or was not acknowledged.
-    if (why instanceof DiskFull) return env.log.warn('stopped before there was room on the disk', {});
+    if (error instanceof DiskFull) return env.log.warn('stopped before there was room on the disk', {});
     // Everything acknowledged is on disk; to go on with a broken invariant could lose it.
-    if (isDamage(why)) suspectEngine(config.dataDir);
-    folder.log.error('fatal', { why: why instanceof Error ? why.stack : String(why) });
+    if (isCorruption(error)) markEngineSuspect(config.dataDir);
+    directory.log.error('fatal', { why: error instanceof Error ? error.stack : String(error) });
     process.stderr.write(
-      `talus: ${config.name} stops: ${why instanceof Error ? why.message : String(why)}\n`,
+      `talus: ${config.name} stops: ${error instanceof Error ? error.message : String(error)}\n`,
     );
     process.exit(2);
   };
   process.on('uncaughtException', fatal);
   process.on('unhandledRejection', fatal);
-  const running = new NodeProcess(config, env, disk, fatal, folder.setLogLevel, startManager);
+  const nodeProcess = new NodeProcess(config, env, disk, fatal, directory.setLogLevel, startManager);
   try {
-    await running.start(boot);
-  } catch (why) {
-    await folder.close();
-    throw why;
+    await nodeProcess.start(boot);
+  } catch (error) {
+    await directory.close();
+    throw error;
   }
-  env.log.info('node started', { port: running.ports.resp, clusterPort: running.ports.cluster });
+  env.log.info('node started', { port: nodeProcess.ports.resp, clusterPort: nodeProcess.ports.cluster });
   await stopped;
   env.log.info('node stops');
-  await running.stop();
-  await folder.close();
+  await nodeProcess.stop();
+  await directory.close();
 }
 
 export function realDisk({ dataDir, poolBytes }: NodeConfig): NodeDisk {
   const options = { openFilesMax: openTablesMax(poolBytes), writeBufferBytes: writeBufferBytes(poolBytes) };
-  return { files: nodeFiles(dataDir), engine: (env, fatal) => engineOf(dataDir, options, env, fatal) };
+  return {
+    files: nodeFiles(dataDir),
+    engine: (env, fatal) => createEngineOpener(dataDir, options, env, fatal),
+  };
 }
 
 class NodeProcess {
   readonly ports: Ports;
   private readonly security: Security;
-  private readonly endSecretFiles: () => void;
-  private readonly endRenewals: () => void;
+  private readonly stopWatchingSecrets: () => void;
+  private readonly stopCertificateRenewal: () => void;
   private clientTls: ClientTls | undefined;
   private readonly servers: RespServer[] = [];
   private connectionId = 0;
   private node!: Node;
-  private host!: EarlyHost;
+  private sessionDeps!: StartupSessionDeps;
   private http: OpsHttp | undefined;
   private peers: PeerServer | undefined;
   private transport: GrpcTransport | undefined;
@@ -146,46 +164,46 @@ class NodeProcess {
   private presence!: Presence;
   private activity!: ActivityReader;
   private readonly startedAtMs: number;
-  private readonly own = ownProcess();
+  private readonly processStats = createSystemStats();
   private readonly queueBytesMax: ReturnType<typeof queueBytesMax>;
 
   constructor(
     private readonly config: NodeConfig,
     private readonly env: Env,
     private readonly disk: NodeDisk,
-    private readonly fatal: (why: unknown) => void,
+    private readonly fatal: (error: unknown) => void,
     private readonly setLogLevel: (level: NodeConfig['logLevel']) => void,
     private readonly startManager: StartManager | undefined,
   ) {
-    this.ports = portsOf(config);
+    this.ports = resolvePorts(config);
     this.queueBytesMax = queueBytesMax(nodeMemoryBytes(memoryLimits(), config.memoryPercent));
-    this.security = securityOf(config);
-    this.endSecretFiles = followSecretFiles(config, this.security, env);
-    this.endRenewals = keepCertificate(config, env);
+    this.security = loadSecurityFromSettings(config);
+    this.stopWatchingSecrets = watchSecretFiles(config, this.security, env);
+    this.stopCertificateRenewal = startCertificateRenewal(config, env);
     this.startedAtMs = env.monotonicMs();
   }
 
   /** Starts the node. `last`: the previous start with this data folder. */
-  async start(last: Boot | undefined): Promise<void> {
+  async start(previousBoot: Boot | undefined): Promise<void> {
     const { config, env } = this;
-    const figures = this.figures();
-    const forFigures = { ...env, monotonicMs: awakeMs, latelyMs: latelyAwakeMs };
-    const view = nodeView(
+    const stats = this.stats();
+    const statsEnv = { ...env, monotonicMs: awakeMs, cachedMonotonicMs: cachedAwakeMs };
+    const view = createNodeServices(
       () => this.node,
       config,
-      figures,
-      forFigures,
+      stats,
+      statsEnv,
       ({ logLevel }) => this.setLogLevel(logLevel),
     );
-    const disk = diskFigures(config.dataDir, awakeMs);
-    this.activity = new ActivityReader({ view, figures, disk, monotonicMs: awakeMs, node: () => this.node });
-    this.host = new EarlyHost(
-      forFigures,
+    const disk = diskStats(config.dataDir, awakeMs);
+    this.activity = new ActivityReader({ view, stats, disk, monotonicMs: awakeMs, node: () => this.node });
+    this.sessionDeps = new StartupSessionDeps(
+      statsEnv,
       view,
       await readTopology(nodeFiles(config.dataDir)),
       config.databases,
     );
-    this.clientTls = followClientTls(config, env);
+    this.clientTls = watchClientTls(config, env);
     const tls = this.clientTls?.current;
     for (const [port, kind] of [
       [this.ports.resp, 'plain'],
@@ -193,9 +211,9 @@ class NodeProcess {
     ] as const) {
       this.servers.push(await this.listen(port, kind, tls));
     }
-    const late = { node: () => this.node, placement: () => this.placement };
-    this.presence = await Presence.begin({ config, env, security: this.security, ...late }, last);
-    const settings = settingsOf(config);
+    const lazyDeps = { node: () => this.node, placement: () => this.placement };
+    this.presence = await Presence.start({ config, env, security: this.security, ...lazyDeps }, previousBoot);
+    const settings = toNodeSettings(config);
     const snapshot = {
       ...settings.snapshot,
       get bytesPerSecond() {
@@ -215,46 +233,48 @@ class NodeProcess {
       },
     };
     const router = { ...settings.router, peerRequestBytesMax: this.queueBytesMax.peerRequests };
-    const live = { ...settings, slot, snapshot, verify, router };
-    this.node = await Node.open(this.world(), live, () => view, process.pid);
-    this.host.node = this.node;
-    this.manager = await this.startManager?.(await this.carrier(tls));
-    this.http = await startNodeHttp(env, config.host, this.ports.http, this.node, figures);
+    const liveSettings = { ...settings, slot, snapshot, verify, router };
+    this.node = await Node.open(this.createRuntime(), liveSettings, () => view, process.pid);
+    this.sessionDeps.node = this.node;
+    this.manager = await this.startManager?.(await this.managerDeps(tls));
+    this.http = await startNodeHttp(env, config.host, this.ports.http, this.node, stats);
     env.log.info('ports open', this.ports);
   }
 
   /** Stops the node: it reports that it is not ready, hands leaderships over, gives clients time to leave, and closes everything. */
   async stop(): Promise<void> {
     // Stay open this long even without connections: a load balancer sends new clients until it next calls /readyz.
-    const noticedAtMs = this.env.monotonicMs() + this.config.drainNoticeMs;
-    await this.node.resign(RESIGN_MS);
+    const noticeEndMs = this.env.monotonicMs() + this.config.drainNoticeMs;
+    await this.node.transferLeaderships(LEADERSHIP_TRANSFER_TIMEOUT_MS);
     const deadlineMs = this.env.monotonicMs() + this.config.drainTimeoutMs;
-    const isNeeded = (nowMs: number): boolean =>
-      nowMs < noticedAtMs || (this.connections() > 0 && nowMs < deadlineMs);
-    while (isNeeded(this.env.monotonicMs())) {
+    const shouldKeepServing = (nowMs: number): boolean =>
+      nowMs < noticeEndMs || (this.connections() > 0 && nowMs < deadlineMs);
+    while (shouldKeepServing(this.env.monotonicMs())) {
       // Again, because an election or an earlier order may have made this node a leader once more.
-      await this.node.resign(CONNECTIONS_LEFT_CHECK_MS);
-      await pause(this.env, CONNECTIONS_LEFT_CHECK_MS);
+      await this.node.transferLeaderships(DRAIN_POLL_MS);
+      await pause(this.env, DRAIN_POLL_MS);
     }
     // Connections are closed without a reply, like in Redis: clients connect to another node.
     const stopped = Promise.all(this.servers.map((server) => server.stop(1000)));
-    this.node.router.forwarder.blocked.dropAll();
+    this.node.router.forwarder.blocked.disconnectAll();
     await stopped;
     await this.manager?.close();
     await this.node.close();
     await this.presence.close();
     await this.peers?.close();
     await this.http?.close();
-    this.endRenewals();
-    this.endSecretFiles();
+    this.stopCertificateRenewal();
+    this.stopWatchingSecrets();
     this.clientTls?.stop();
   }
 
-  private async carrier(clientCertificate: ManagerCarrier['clientCertificate']): Promise<ManagerCarrier> {
+  private async managerDeps(
+    clientCertificate: BuiltInManagerDeps['clientCertificate'],
+  ): Promise<BuiltInManagerDeps> {
     const { env, security, node, disk } = this;
     return {
       ...{ env, security, slot: node.manager, clientCertificate },
-      registrationKey: await registrationKey(disk.files, env.random),
+      registrationKey: await loadOrCreateRegistrationKey(disk.files, env.random),
       clusterId: () => node.clusterId,
       topology: () => node.publishedTopology().topology,
       isReachable: (nodeId) => nodeId === node.nodeId || node.isReachable(nodeId),
@@ -263,63 +283,67 @@ class NodeProcess {
     };
   }
 
-  private world(): NodeWorld {
+  private createRuntime(): NodeRuntime {
     const { config, disk, env, security } = this;
     return {
       env,
       files: disk.files,
       name: config.name,
-      ...this.steadyEngine(),
+      ...this.createEngineOpener(),
       connectPeers: (identity) => this.connectPeers(identity),
       placement: (registrationKey, identity) => {
         this.placement = new GrpcPlacementClient({
           addresses: config.pm,
-          leading: () => (this.node as Node | undefined)?.manager.leaderAddress,
+          leaderAddress: () => (this.node as Node | undefined)?.manager.leaderAddress,
           ...this.presence.placementOptions(),
           security,
           env,
           registrationKey,
           ...(identity === undefined ? {} : { identity }),
-          address: addressOf(config),
-          outdated: (why) => this.fatal(new Error(why)),
+          address: advertisedAddress(config),
+          onOutdated: (reason) => this.fatal(new Error(reason)),
           activity: () => this.activity.take(),
         });
         return this.placement;
       },
       canConnect: async (host, port) => (await probePort(host, port)) === undefined,
-      announcedManager: (nodeId, storedBoot) => this.presence.announcedManager(nodeId, storedBoot),
+      announcedManagerAddress: (nodeId, storedBoot) =>
+        this.presence.announcedManagerAddress(nodeId, storedBoot),
       rollbackGuard: this.presence.rollbackGuard,
-      slowness: slownessBy(this.own),
-      traces: this.traces(),
+      cpuContention: createCpuContentionMeter(this.processStats),
+      traces: this.createSpanSender(),
       fatal: this.fatal,
     };
   }
 
-  private traces(): SpanSender | undefined {
+  private createSpanSender(): SpanExporter | undefined {
     const { traceEndpoint: endpoint, tracePerThousand: perThousand, name } = this.config;
     if (endpoint === undefined) return undefined;
-    return new SpanSender(this.env, { endpoint, perThousand, nodeName: name });
+    return new SpanExporter(this.env, { endpoint, perThousand, nodeName: name });
   }
 
-  /** Wraps the engine, so that on a full disk it waits for room and is then reopened. `renewEngine` replaces it once; later it only reopens. */
-  private steadyEngine(): EngineFolder {
+  /** Wraps the engine, so that on a full disk it waits for room and is then reopened. `replaceEngine` replaces it once; later it only reopens. */
+  private createEngineOpener(): EngineOpener {
     const { config, disk, env } = this;
-    const folder = disk.engine(env, this.fatal);
-    const steady = (open: () => Promise<Engine>): Promise<Engine> =>
-      openSteadyEngine({
+    const directory = disk.engine(env, this.fatal);
+    const openReopening = (open: () => Promise<Engine>): Promise<Engine> =>
+      openReopeningEngine({
         env,
         open,
         freeBytes: () => disk.files.freeBytes(),
-        roomBytes: Math.min(openingBytes(config.poolBytes), config.freeBytesMin * RESERVED_SHARE),
+        reopenFreeBytesMin: Math.min(
+          engineOpenDiskBytes(config.poolBytes),
+          config.freeBytesMin * CRITICAL_FRACTION,
+        ),
       });
     return {
-      openEngine: () => steady(() => folder.openEngine()),
-      renewEngine: () => {
-        let open = (): Promise<Engine> => folder.renewEngine();
-        return steady(() => {
-          const now = open;
-          open = () => folder.openEngine();
-          return now();
+      openEngine: () => openReopening(() => directory.openEngine()),
+      replaceEngine: () => {
+        let open = (): Promise<Engine> => directory.replaceEngine();
+        return openReopening(() => {
+          const openThisTime = open;
+          open = () => directory.openEngine();
+          return openThisTime();
         });
       },
     };
@@ -328,26 +352,34 @@ class NodeProcess {
   private async connectPeers(identity: Identity): Promise<PeerTransport> {
     const { config, security, presence } = this;
     const limits = transportLimits(this.queueBytesMax.peerStream);
-    const transport = presence.connect(identity, limits, (why) => this.fatal(new Error(why)));
+    const transport = presence.connect(identity, limits, (reason) => this.fatal(new Error(reason)));
     this.transport = transport;
     // Peers connect while the node is still being opened, so `this.node` may be unset.
     const topology = (): Topology | undefined => (this.node as Node | undefined)?.publishedTopology().known;
-    const slots = ledSlotsOf(() => this.node as Node | undefined);
+    const slots = createBackupReader(() => this.node as Node | undefined);
     const followPm = (address: string, epoch: number): void => this.placement?.follow(address, epoch);
-    const beginManager = config.manager
-      ? (newer: Topology): Promise<void> => this.node.beginManager(newer)
+    const initializeManager = config.manager
+      ? (newer: Topology): Promise<void> => this.node.initializeManager(newer)
       : undefined;
     const continuePass: ContinuePass = async (request) =>
       (this.node as Node | undefined)?.checker.continuePass(request);
     const { exchangeAddresses } = presence;
-    const more = { transport, topology, slots, followPm, beginManager, continuePass, exchangeAddresses };
-    this.peers = await startPeerServer({ host: config.host, port: this.ports.peer, security, ...more });
+    const handlers = {
+      transport,
+      topology,
+      slots,
+      followPm,
+      beginManager: initializeManager,
+      continuePass,
+      exchangeAddresses,
+    };
+    this.peers = await startPeerServer({ host: config.host, port: this.ports.peer, security, ...handlers });
     return transport;
   }
 
   private async listen(port: number, kind: Port, tls: (() => TlsOptions) | undefined): Promise<RespServer> {
     const { config, env } = this;
-    const { settings } = this.host.view;
+    const { settings } = this.sessionDeps.view;
     const server = new RespServer({
       host: config.host,
       port,
@@ -355,7 +387,7 @@ class NodeProcess {
         return settings.maxClients;
       },
       limits: {
-        ...settingsOf(config).connection,
+        ...toNodeSettings(config).connection,
         get pushBytesMax() {
           return settings.subscriberOutputBufferMax;
         },
@@ -364,34 +396,37 @@ class NodeProcess {
       unreadBytesMax: Math.max(this.queueBytesMax.unreadReplies, config.clientOutputBufferMax),
       nextConnectionId: () => ++this.connectionId,
       writer: new ReplyWriter(),
-      open: (connection) => this.open(connection, kind),
+      open: (connection) => this.openSession(connection, kind),
       ...(tls === undefined ? {} : { tls }),
     });
     await server.listen();
     return server;
   }
 
-  private open(connection: Connection, kind: Port): RequestHandler {
+  private openSession(connection: Connection, kind: Port): RequestHandler {
     // EarlyHost stands in only until the node is open: later sessions use the node directly.
-    const own = new ClientSession(this.host.node ?? this.host, connection, kind);
-    const session = this.node?.router.tracer?.around(own) ?? own;
+    const clientSession = new ClientSession(this.sessionDeps.node ?? this.sessionDeps, connection, kind);
+    const session = this.node?.router.tracer?.wrapSession(clientSession) ?? clientSession;
     const isRemote = !isLoopback(connection.remoteAddress.replace(/:\d+$/, ''));
-    return this.host.view.settings.protectedMode && isRemote ? admitGuarded(session, this.host) : session;
+    return this.sessionDeps.view.settings.protectedMode && isRemote
+      ? withProtectedMode(session, this.sessionDeps)
+      : session;
   }
 
   private connections(): number {
     return this.servers.reduce((sum, server) => sum + server.connectionCount, 0);
   }
 
-  private figures(): ProcessFigures {
+  private stats(): ProcessStats {
     return {
-      ...this.own,
+      ...this.processStats,
       wallMs: () => this.env.wallMs(),
       ports: { plain: this.ports.resp, cluster: this.ports.cluster },
       connections: () => this.connections(),
       counters: () => {
         const all = this.servers.map((server) => server.counters());
-        const sum = (of: keyof Counters): number => all.reduce((total, counters) => total + counters[of], 0);
+        const sum = (name: keyof Counters): number =>
+          all.reduce((total, counters) => total + counters[name], 0);
         return {
           connectionsAccepted: sum('connectionsAccepted'),
           connectionsRejected: sum('connectionsRejected'),
@@ -400,7 +435,7 @@ class NodeProcess {
           bytesSent: sum('bytesSent'),
         };
       },
-      sent: () => this.transport?.figures ?? { messages: 0, frames: 0, bytes: 0 },
+      sent: () => this.transport?.stats ?? { messages: 0, frames: 0, bytes: 0 },
       uptimeSeconds: () => (this.env.monotonicMs() - this.startedAtMs) / 1000,
     };
   }

@@ -8,17 +8,17 @@ import type { Files } from '../storage/files.js';
 import type { Identity } from './identity/data-directory.js';
 import type { RollbackGuard } from './identity/rollback-guard.js';
 import type { NodeSlot } from './node-slot.js';
-import type { TracesWorld } from './trace-sink.js';
+import type { TraceSink } from './trace-sink.js';
 
 /** A node's environment: the five seams that the simulator replaces, and the handler of fatal errors. */
-export interface NodeWorld {
+export interface NodeRuntime {
   readonly env: Env;
   readonly files: Files;
   /** What operators call the node. */
   readonly name?: string;
   openEngine(): Promise<Engine>;
   /** Puts a damaged engine aside, and opens an empty one. */
-  renewEngine?(): Promise<Engine>;
+  replaceEngine?(): Promise<Engine>;
   /** Opens the streams to and from the peers, under this identity. Called once. */
   connectPeers(identity: Identity): Promise<PeerTransport>;
   /** Creates the client of PM. `registrationKey` is already on disk. */
@@ -26,14 +26,14 @@ export interface NodeWorld {
   /** Tests whether a TCP port of another node accepts connections. Without it, no ports are probed. */
   canConnect?(host: string, port: number): Promise<boolean>;
   /** The manager address that a node has announced, if it is at least as new as the topology's, which has the start `storedBoot`. */
-  announcedManager?(nodeId: number, storedBoot: Boot | undefined): string | undefined;
+  announcedManagerAddress?(nodeId: number, storedBoot: Boot | undefined): string | undefined;
   readonly rollbackGuard?: RollbackGuard;
   /** Where spans of requests go; without it nothing is traced. */
-  readonly traces?: TracesWorld | undefined;
+  readonly traces?: TraceSink | undefined;
   /** The factor by which lack of processor time slows the node's work (cpu-contention.ts); 1 by default. */
-  slowness?(): number;
+  cpuContention?(): number;
   /** Stops the process. The node must not go on working after this call. */
-  fatal(why: unknown): void;
+  fatal(error: unknown): void;
 }
 
 /** Callbacks for observers of a node, such as the simulator's checks. */

@@ -3,20 +3,20 @@
  */
 import { join } from 'node:path';
 import { requireFreePort } from '../rpc/net/port-check.js';
-import { requireSafeListen, securityOf } from '../rpc/security/credentials.js';
-import { isLevelHeld } from '../storage/engine/level-lock.js';
+import { loadSecurityFromSettings, requireSafeListen } from '../rpc/security/credentials.js';
+import { isLevelLocked } from '../storage/engine/level-lock.js';
 import type { NodeConfig } from './config/config.js';
-import { portsOf } from './disk/data-directory-check.js';
+import { resolvePorts } from './disk/data-directory-check.js';
 
 export async function requirePorts(config: NodeConfig): Promise<void> {
-  requireSafeListen(securityOf(config), config.host, 'the peer port');
+  requireSafeListen(loadSecurityFromSettings(config), config.host, 'the peer port');
   await requireFreePorts(config);
 }
 
 /** All ports that the node listens on, by what messages call them. */
 export function namedPorts(config: NodeConfig): Readonly<Record<string, number>> {
   const { manager, managerPort, managerHttpPort = managerPort + 1 } = config;
-  const { resp, cluster, peer, http } = portsOf(config);
+  const { resp, cluster, peer, http } = resolvePorts(config);
   return {
     ...{ 'the RESP port': resp, 'the cluster port': cluster, 'the peer port': peer, 'the HTTP port': http },
     ...(manager && { "the manager's gRPC port": managerPort, "the manager's HTTP port": managerHttpPort }),
@@ -38,8 +38,8 @@ export async function requireFreePorts(config: NodeConfig): Promise<void> {
  * Rejects when another process has the engine open: its writes would look like damage. That process may run in another container with the same
  * volume, so that neither its sockets nor its pid can be seen.
  */
-export async function requireFreeEngine({ dataDir }: NodeConfig): Promise<void> {
+export async function requireUnlockedEngine({ dataDir }: NodeConfig): Promise<void> {
   const engine = join(dataDir, 'engine');
-  if (await isLevelHeld(engine))
+  if (await isLevelLocked(engine))
     throw new Error(`data-dir ${dataDir} is in use by another process, which has ${engine} open`);
 }

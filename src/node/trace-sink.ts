@@ -14,8 +14,8 @@ export interface Span {
   readonly error: string | undefined;
 }
 
-export interface TracesWorld {
+export interface TraceSink {
   /** Number of traced requests in a thousand; may be a fraction. */
   readonly perThousand: number;
-  take(span: Span): void;
+  addSpan(span: Span): void;
 }

@@ -6,19 +6,19 @@
  */
 import type { MetadataSlot } from '../cluster/metadata-slot.js';
 import type { Topology } from '../cluster/topology.js';
-import type { ShownCertificate } from '../rpc/http/same-port-tls.js';
+import type { ServerCertificate } from '../rpc/http/same-port-tls.js';
 import { ownManagerAddress } from '../rpc/placement/manager-addresses.js';
 import type { Security } from '../rpc/security/credentials.js';
 import type { ExchangeHandler } from '../rpc/services/address-service.js';
-import { tellPmAddress } from '../rpc/services/topology-service.js';
+import { announcePmAddress } from '../rpc/services/topology-service.js';
 import type { Env } from '../runtime/env.js';
 import { newId } from './catalog.js';
-import { foundingState } from './initial-metadata.js';
+import { buildInitialState } from './initial-metadata.js';
 import { type Pm, type ServerSettings, startPmServer } from './server.js';
 import { SlotStore } from './stores/slot.js';
 
 /** The settings that come from the node's configuration. */
-export interface CarrierSettings
+export interface BuiltInPmSettings
   extends Omit<ServerSettings, 'port' | 'httpPort' | 'advertise' | 'bootstrapNodes'> {
   readonly advertiseHost?: string | undefined;
   readonly bootstrap: boolean;
@@ -28,12 +28,12 @@ export interface CarrierSettings
 }
 
 /** The node that carries the manager, as the manager sees it. */
-export interface Carrier {
+export interface BuiltInPmDeps {
   readonly slot: MetadataSlot;
   readonly env: Env;
   readonly security: Security;
   /** The certificate of the client port, if that uses TLS. The HTTP port shows it: browsers are more likely to trust it than the cluster's own. */
-  readonly clientCertificate: (() => ShownCertificate) | undefined;
+  readonly clientCertificate: (() => ServerCertificate) | undefined;
   /** The key that the node registers with. */
   readonly registrationKey: string;
   /** Empty before the node has registered. */
@@ -47,7 +47,7 @@ export interface Carrier {
 }
 
 /** Rejects with a one-line Error when a port can't be opened. */
-export async function startCarriedManager(settings: CarrierSettings, node: Carrier): Promise<Pm> {
+export async function startBuiltInPm(settings: BuiltInPmSettings, node: BuiltInPmDeps): Promise<Pm> {
   const { slot, env, security, registrationKey } = node;
   const { managerPort: port, managerHttpPort: httpPort } = settings;
   const isReachable = (nodeId: number) => node.isReachable(nodeId);
@@ -57,14 +57,14 @@ export async function startCarriedManager(settings: CarrierSettings, node: Carri
   // With `bootstrap`, table default waits for all nodes listed in `pm`. Otherwise one is enough: slots get more copies as machines join.
   const bootstrapNodes = settings.bootstrap ? new Set(settings.pm).size : 1;
   const config = { ...settings, port, httpPort, advertise, bootstrapNodes };
-  const founding = () =>
-    foundingState(node.topology(), { registrationKey, commitId: newId(env), nowMs: env.wallMs() });
-  const parts = {
+  const initialState = () =>
+    buildInitialState(node.topology(), { registrationKey, commitId: newId(env), nowMs: env.wallMs() });
+  const deps = {
     store,
     env,
     security,
-    sendAddress: tellPmAddress,
-    founding,
+    sendAddress: announcePmAddress,
+    initialState,
     isReachable,
     clusterId,
     pmProcess: () => (slot.groupId === undefined ? slot.leaderAddress : undefined),
@@ -72,7 +72,7 @@ export async function startCarriedManager(settings: CarrierSettings, node: Carri
     httpCertificate: node.clientCertificate,
   };
   try {
-    const pm = await startPmServer(config, parts);
+    const pm = await startPmServer(config, deps);
     pm.manager.nodeRegistry.ownRollbackWarning = node.rollbackWarning;
     return pm;
   } catch (error) {

@@ -13,7 +13,7 @@
 import type { Env } from '../runtime/env.js';
 import { invariant } from '../util/assert.js';
 import { PmError } from './errors.js';
-import { markError } from './migration/migration-state.js';
+import { migrationError } from './migration/migration-state.js';
 import {
   applyChange,
   type Change,
@@ -21,10 +21,10 @@ import {
   type ClusterRecord,
   decodeState,
   emptyState,
+  encodeChange,
+  encodeState,
   METADATA_PREFIX,
   type State,
-  stateWrites,
-  writesOf,
 } from './model.js';
 import {
   type MetadataStore,
@@ -43,7 +43,7 @@ export interface CatalogOptions {
   /** The compare that proves this PM's leadership; undefined while it doesn't lead. */
   fence(): StoreCompare | undefined;
   /** Makes the initial metadata for an empty store. Absent: the store starts with an empty cluster. */
-  readonly founding?: (() => State) | undefined;
+  readonly initialState?: (() => State) | undefined;
   /** Called after every change of the state, whichever PM made it. */
   onState(state: State): void;
 }
@@ -55,16 +55,16 @@ export class Catalog {
   private revision = 0;
   private current: State | undefined;
   /** What is wrong with the store's records; undefined if they make a whole state. */
-  private damage: string | undefined;
+  private corruption: string | undefined;
   /** When this PM was last elected or received moved metadata, on the monotonic clock, and the nodes that were registered then. */
-  began: { readonly atMs: number; readonly nodeIds: readonly number[] } | undefined;
-  private tail: Promise<unknown> = Promise.resolve();
+  leadershipStart: { readonly atMs: number; readonly nodeIds: readonly number[] } | undefined;
+  private commitQueue: Promise<unknown> = Promise.resolve();
   private readonly watch: Watch;
 
   constructor(private readonly options: CatalogOptions) {
     this.watch = options.store.watch(METADATA_PREFIX, {
-      onSnapshot: (view) => this.takeView(view),
-      onChanges: (changes) => this.takeChanges(changes),
+      onSnapshot: (view) => this.applySnapshot(view),
+      onChanges: (changes) => this.applyChanges(changes),
     });
   }
 
@@ -74,16 +74,17 @@ export class Catalog {
   }
 
   /** Like `state`, but also while the store is marked by `talus pm move`. */
-  get stored(): State | undefined {
+  get storedState(): State | undefined {
     return this.current;
   }
 
   /** The state, or UNAVAILABLE with the reason why there is none. */
-  reached(): State {
-    this.refuseMarked();
+  requireState(): State {
+    this.rejectIfMigrating();
     if (this.current !== undefined) return this.current;
-    const { trouble = 'the metadata store has not been reached yet' } = this.options.store;
-    throw new PmError('UNAVAILABLE', this.damage ?? trouble);
+    const { unavailableReason: storeError = 'the metadata store has not been reached yet' } =
+      this.options.store;
+    throw new PmError('UNAVAILABLE', this.corruption ?? storeError);
   }
 
   close(): void {
@@ -91,11 +92,11 @@ export class Catalog {
   }
 
   /** Called on election: reads all that earlier leaders wrote, and writes the initial metadata if the store has none. */
-  begin(): Promise<void> {
+  initialize(): Promise<void> {
     return this.enqueue(async () => {
       await this.reload();
-      if (this.current === undefined || this.isToBeFounded) await this.found();
-      this.noteBeginning();
+      if (this.current === undefined || this.needsInitialState) await this.writeInitialState();
+      this.recordLeadershipStart();
     });
   }
 
@@ -106,8 +107,8 @@ export class Catalog {
   commit(decide: (state: State) => Change | undefined): Promise<State> {
     return this.enqueue(async () => {
       for (let attempt = 0; attempt < COMMIT_ATTEMPTS_MAX; attempt++) {
-        const done = await this.tryCommit(decide);
-        if (done) return done;
+        const committed = await this.tryCommit(decide);
+        if (committed) return committed;
       }
       throw new PmError(
         'UNAVAILABLE',
@@ -116,37 +117,41 @@ export class Catalog {
     });
   }
 
-  /** Whether the store lacks the cluster record that `founding` would supply. A state that this PM still has in memory doesn't count then. */
-  private get isToBeFounded(): boolean {
-    return this.options.founding !== undefined && !this.records.has(CLUSTER_KEY);
+  /** Whether the store lacks the cluster record that `initialState` would supply. A state that this PM still has in memory doesn't count then. */
+  private get needsInitialState(): boolean {
+    return this.options.initialState !== undefined && !this.records.has(CLUSTER_KEY);
   }
 
-  private noteBeginning(): void {
+  private recordLeadershipStart(): void {
     const nodeIds = this.state?.nodes.map(({ nodeId }) => nodeId) ?? [];
-    this.began = { atMs: this.options.env.monotonicMs(), nodeIds };
+    this.leadershipStart = { atMs: this.options.env.monotonicMs(), nodeIds };
   }
 
-  private refuseMarked(): void {
+  private rejectIfMigrating(): void {
     const move = this.current?.cluster.move;
-    if (move !== undefined) throw markError(move);
+    if (move !== undefined) throw migrationError(move);
   }
 
   private enqueue<T>(run: () => Promise<T>): Promise<T> {
-    const result = this.tail.then(run);
-    this.tail = result.catch(() => undefined);
+    const result = this.commitQueue.then(run);
+    this.commitQueue = result.catch(() => undefined);
     return result;
   }
 
   private async tryCommit(decide: (state: State) => Change | undefined): Promise<State | undefined> {
     const { store } = this.options;
-    this.refuseMarked();
+    this.rejectIfMigrating();
     const fence = this.options.fence();
     if (fence === undefined)
-      throw new PmError('UNAVAILABLE', `nothing was changed: ${store.trouble ?? 'this PM does not lead'}`);
-    if (this.damage !== undefined) throw new PmError('UNAVAILABLE', `nothing was changed: ${this.damage}`);
+      throw new PmError(
+        'UNAVAILABLE',
+        `nothing was changed: ${store.unavailableReason ?? 'this PM does not lead'}`,
+      );
+    if (this.corruption !== undefined)
+      throw new PmError('UNAVAILABLE', `nothing was changed: ${this.corruption}`);
     const state = this.current;
     // State that is left in memory from an earlier manager's slot must not be written into a new one.
-    if (state === undefined || this.isToBeFounded)
+    if (state === undefined || this.needsInitialState)
       throw new PmError('UNAVAILABLE', 'nothing was changed: metadata not read yet');
     if (!this.records.has(CLUSTER_KEY))
       throw new PmError('UNAVAILABLE', `nothing was changed: the store has lost its record ${CLUSTER_KEY}`);
@@ -161,7 +166,7 @@ export class Catalog {
     const after = applyChange(state, cluster, change);
     checkIds(state.cluster, after.cluster);
     // Records that stay the same are not written: a large table has many, and few of them change.
-    const writes = writesOf(after, change, this.records).filter(
+    const writes = encodeChange(after, change, this.records).filter(
       (write) => write.kind === 'delete' || this.records.get(write.key)?.value !== write.value,
     );
     return this.write(writes, fence, after);
@@ -173,30 +178,30 @@ export class Catalog {
     after: State,
   ): Promise<State | undefined> {
     const compares = [fence, { key: CLUSTER_KEY, revision: this.records.get(CLUSTER_KEY)?.revision ?? 0 }];
-    let refusal: string | undefined;
+    let rejection: string | undefined;
     let isUnknown = false;
     try {
       const result = await this.options.store.txn(compares, writes);
       if (result.kind === 'committed') {
-        this.takeOwnWrites(result.revision, writes);
+        this.applyOwnWrites(result.revision, writes);
         return after;
       }
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
-      if (error.isRefusal) refusal = error.message;
+      if (error.isRejection) rejection = error.message;
       else isUnknown = true;
       this.options.env.log.warn('outcome of a metadata write unknown, reading back', { why: error.message });
     }
-    const done = await this.readBack(after.cluster.commitId);
+    const committed = await this.readBack(after.cluster.commitId);
     // Only the last commit leaves its id. Once a later leader has committed, the store no longer shows whether this one came before.
-    if (isUnknown && done === undefined && (this.current?.cluster.epoch ?? 0) > after.cluster.epoch)
+    if (isUnknown && committed === undefined && (this.current?.cluster.epoch ?? 0) > after.cluster.epoch)
       throw new PmError(
         'UNAVAILABLE',
         'outcome unknown, the change may have happened: another PM has written since',
       );
-    if (done === undefined && refusal !== undefined)
-      throw new PmError('FAILED_PRECONDITION', `nothing was changed: ${refusal}`);
-    return done;
+    if (committed === undefined && rejection !== undefined)
+      throw new PmError('FAILED_PRECONDITION', `nothing was changed: ${rejection}`);
+    return committed;
   }
 
   /** Reloads the store. Returns the state if the last commit in it is the one with this id, else undefined. */
@@ -204,13 +209,13 @@ export class Catalog {
     try {
       await this.reload();
     } catch (error) {
-      const why = error instanceof Error ? error.message : String(error);
-      throw new PmError('UNAVAILABLE', `outcome unknown, the change may have happened or may yet: ${why}`);
+      const reason = error instanceof Error ? error.message : String(error);
+      throw new PmError('UNAVAILABLE', `outcome unknown, the change may have happened or may yet: ${reason}`);
     }
     return this.current?.cluster.commitId === commitId ? this.current : undefined;
   }
 
-  private takeOwnWrites(revision: number, writes: readonly StoreWrite[]): void {
+  private applyOwnWrites(revision: number, writes: readonly StoreWrite[]): void {
     // The watch may have delivered this revision already, or a newer one.
     if (revision <= this.revision) return;
     for (const write of writes) {
@@ -222,19 +227,19 @@ export class Catalog {
     this.rebuild();
   }
 
-  private async found(): Promise<void> {
+  private async writeInitialState(): Promise<void> {
     const fence = this.options.fence();
     if (fence === undefined) return;
-    const { env, founding = () => emptyState(newId(env)) } = this.options;
-    await this.options.store.txn([fence, { key: CLUSTER_KEY, revision: 0 }], stateWrites(founding()));
+    const { env, initialState = () => emptyState(newId(env)) } = this.options;
+    await this.options.store.txn([fence, { key: CLUSTER_KEY, revision: 0 }], encodeState(initialState()));
     await this.reload();
   }
 
   private async reload(): Promise<void> {
-    this.takeView(await this.options.store.list(METADATA_PREFIX));
+    this.applySnapshot(await this.options.store.list(METADATA_PREFIX));
   }
 
-  private takeView(view: StoreView): void {
+  private applySnapshot(view: StoreView): void {
     if (view.revision < this.revision) return;
     this.records.clear();
     for (const record of view.records) this.records.set(record.key, record);
@@ -242,35 +247,35 @@ export class Catalog {
     this.rebuild();
   }
 
-  private takeChanges(changes: readonly StoreChange[]): void {
+  private applyChanges(changes: readonly StoreChange[]): void {
     // Skips revisions that were applied already. The changes of a transaction arrive together, so they are all new or all old.
-    const known = this.revision;
+    const appliedRevision = this.revision;
     for (const change of changes) {
       const revision = change.kind === 'put' ? change.record.revision : change.revision;
-      if (revision <= known) continue;
+      if (revision <= appliedRevision) continue;
       if (change.kind === 'put') this.records.set(change.record.key, change.record);
       else this.records.delete(change.key);
       this.revision = Math.max(this.revision, revision);
     }
-    if (this.revision > known) this.rebuild();
+    if (this.revision > appliedRevision) this.rebuild();
   }
 
   private rebuild(): void {
-    const state = this.decoded();
+    const state = this.tryDecode();
     if (state) this.publish(state);
   }
 
   /** Damage is recorded, not thrown: where nodes carry the manager, an exception here would stop every one of them. */
-  private decoded(): State | undefined {
+  private tryDecode(): State | undefined {
     try {
       const state = decodeState([...this.records.values()]);
-      this.damage = undefined;
+      this.corruption = undefined;
       return state;
     } catch (error) {
       if (!(error instanceof PmError)) throw error;
-      if (error.message !== this.damage)
+      if (error.message !== this.corruption)
         this.options.env.log.error('the metadata is not read', { why: error.message });
-      this.damage = error.message;
+      this.corruption = error.message;
       return undefined;
     }
   }
@@ -278,18 +283,18 @@ export class Catalog {
   private publish(state: State): void {
     const unchanged = this.current?.cluster.commitId === state.cluster.commitId && this.current !== undefined;
     if (unchanged && this.current?.cluster.epoch === state.cluster.epoch) return;
-    const hasArrived = this.current?.cluster.move !== undefined && state.cluster.move === undefined;
+    const migrationCompleted = this.current?.cluster.move !== undefined && state.cluster.move === undefined;
     this.current = state;
     // As after an election, no node has reported to this PM yet.
-    if (hasArrived) this.noteBeginning();
+    if (migrationCompleted) this.recordLeadershipStart();
     this.options.onState(state);
   }
 }
 
 /** 128 bits, so that no two clusters and no two commits share one. */
 export function newId(env: Env): string {
-  const word = (): string => env.random.u32().toString(16).padStart(8, '0');
-  return word() + word() + word() + word();
+  const randomHex = (): string => env.random.u32().toString(16).padStart(8, '0');
+  return randomHex() + randomHex() + randomHex() + randomHex();
 }
 
 /** An id that is given out twice would mix the data of two nodes or two slots. */

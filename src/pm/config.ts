@@ -3,7 +3,7 @@
  */
 import { z } from 'zod';
 import { managerSettings } from '../cluster/manager-settings.js';
-import { ADDRESS, HOST } from '../runtime/config-parsing.js';
+import { ADDRESS_PATTERN, HOST_PATTERN } from '../runtime/config-parsing.js';
 
 const port = z.int().min(0).max(65535);
 
@@ -15,14 +15,14 @@ export const pmConfigSchema = z.object({
     .describe('folder for the pid file, the log and embedded metadata'),
   host: z
     .string()
-    .regex(HOST, 'a name or an address, without a port')
+    .regex(HOST_PATTERN, 'a name or an address, without a port')
     .default('127.0.0.1')
     .describe('address to listen on'),
   port: port.default(9300).describe('gRPC port: admin and placement'),
   httpPort: port.optional().describe('port for /metrics, /healthz and /readyz (default port + 1)'),
   advertise: z
     .string()
-    .regex(ADDRESS, 'host:port')
+    .regex(ADDRESS_PATTERN, 'host:port')
     .optional()
     .describe('host:port where other PMs reach this one (default host:port)'),
   metadata: z

@@ -8,13 +8,13 @@
 import { isManagerTable } from '../cluster/manager-table.js';
 import type { Env } from '../runtime/env.js';
 import type { Risk } from './health/risks.js';
-import { DEFAULT_TABLE_NAME, type State, tableNamed } from './model.js';
+import { DEFAULT_TABLE_NAME, findTable, type State } from './model.js';
 import type { NodeRegistry, NodeSession } from './nodes/registry.js';
-import { lacksManagerCopies } from './replicas/metadata-replicas.js';
+import { isMetadataUnderReplicated } from './replicas/metadata-replicas.js';
 import type { TableDefaults } from './tables.js';
 import type { NewTable } from './validate.js';
 
-export interface BootstrapOptions {
+export interface DefaultTableBootstrapOptions {
   readonly env: Env;
   readonly nodeRegistry: NodeRegistry;
   /** Nodes that must be alive before the table is made. */
@@ -27,13 +27,13 @@ export interface BootstrapOptions {
   setPassword(password: string): Promise<void>;
 }
 
-export class Bootstrap {
-  private busy = false;
+export class DefaultTableBootstrap {
+  private isCreating = false;
   private notice = '';
   /** Why the last attempt to make the table failed. */
   private failure: string | undefined;
 
-  constructor(private readonly options: BootstrapOptions) {}
+  constructor(private readonly options: DefaultTableBootstrapOptions) {}
 
   /** Called by each tick and for each new session: makes the table, or sets its password, if that is still to be done. */
   advance(): void {
@@ -41,16 +41,16 @@ export class Bootstrap {
     if (state === undefined) return;
     this.announce(this.risks(state)[0]?.text ?? '');
     const { password } = this.options.table;
-    if (tableNamed(state, DEFAULT_TABLE_NAME) === undefined) void this.make(state);
+    if (findTable(state, DEFAULT_TABLE_NAME) === undefined) void this.tryCreate(state);
     else if (password !== undefined) void this.options.setPassword(password);
   }
 
   /** The risk that table default doesn't exist yet, with the reason. Empty once it does. */
   risks(state: State): readonly Risk[] {
-    if (tableNamed(state, DEFAULT_TABLE_NAME) !== undefined) return [];
-    const awaited = this.awaited(state);
+    if (findTable(state, DEFAULT_TABLE_NAME) !== undefined) return [];
+    const unmetCondition = this.unmetCondition(state);
     const attempt = this.failure === undefined ? 'is being made' : `could not be made yet: ${this.failure}`;
-    const text = awaited === undefined ? attempt : `is made when ${awaited}`;
+    const text = unmetCondition === undefined ? attempt : `is made when ${unmetCondition}`;
     return [{ kind: 'no-table', text: `table default ${text}` }];
   }
 
@@ -67,27 +67,27 @@ export class Bootstrap {
   }
 
   /** The condition that must hold before the table is made; undefined if none is left. */
-  private awaited(state: State): string | undefined {
+  private unmetCondition(state: State): string | undefined {
     const { nodeRegistry, nodes } = this.options;
     const alive = state.nodes.filter(({ nodeId }) => nodeRegistry.isAlive(nodeId)).length;
     // Nodes that carry the manager have no setting `bootstrap-nodes` (built-in.ts).
     const setting = state.tables.some(isManagerTable) ? 'those listed in pm' : 'bootstrap-nodes';
     if (alive < nodes) return `enough nodes are here: ${alive} of ${nodes} (${setting})`;
-    const lacksCopies = nodes > 1 && lacksManagerCopies(state, nodeRegistry);
-    return lacksCopies ? "the manager's metadata has been copied to the other nodes" : undefined;
+    const lacksReplicas = nodes > 1 && isMetadataUnderReplicated(state, nodeRegistry);
+    return lacksReplicas ? "the manager's metadata has been copied to the other nodes" : undefined;
   }
 
-  private async make(state: State): Promise<void> {
+  private async tryCreate(state: State): Promise<void> {
     const { env, table, create } = this.options;
-    if (this.busy || this.awaited(state) !== undefined) return;
-    this.busy = true;
+    if (this.isCreating || this.unmetCondition(state) !== undefined) return;
+    this.isCreating = true;
     try {
       await create({ ...table, name: DEFAULT_TABLE_NAME, mode: 'quorum' });
     } catch (error) {
       this.failure = error instanceof Error ? error.message : String(error);
       env.log.warn('table default not created yet', { why: String(error) });
     } finally {
-      this.busy = false;
+      this.isCreating = false;
     }
   }
 }

@@ -4,7 +4,7 @@
  */
 import { status } from '@grpc/grpc-js';
 
-export type RefusalCode =
+export type PmErrorCode =
   | 'INVALID_ARGUMENT'
   | 'NOT_FOUND'
   | 'ALREADY_EXISTS'
@@ -18,7 +18,7 @@ export class PmError extends Error {
   override readonly name = 'PmError';
 
   constructor(
-    readonly code: RefusalCode,
+    readonly code: PmErrorCode,
     message: string,
     /** For UNAVAILABLE: where the leading PM listens. */
     readonly leaderAddress?: string,

@@ -19,18 +19,20 @@ export function encodeGroupRow(group: GroupInfo): GroupRow {
   const { groupId, birthNodeIds, members, nextIncarnation, recovery } = group;
   const initial = [groupId, ...birthNodeIds];
   if (members === undefined) return initial;
-  const changed: ChangedRow = [initial, nextIncarnation ?? 1, ...numbersOf(members)];
-  return recovery === undefined ? changed : [...changed, numbersOf([recovery.survivor, ...recovery.givenUp])];
+  const changed: ChangedRow = [initial, nextIncarnation ?? 1, ...encodeMembers(members)];
+  return recovery === undefined
+    ? changed
+    : [...changed, encodeMembers([recovery.survivor, ...recovery.givenUp])];
 }
 
 export function decodeGroupRow(row: GroupRow): GroupInfo {
-  if (!isChanged(row)) return groupAsCreated(row);
+  if (!isChanged(row)) return decodeInitialGroup(row);
   const last = row.at(-1)!;
-  const recovery = typeof last === 'object' ? recoveryOf(last) : undefined;
+  const recovery = typeof last === 'object' ? decodeRecovery(last) : undefined;
   const [initial, nextIncarnation, ...desired] = (recovery ? row.slice(0, -1) : row) as ChangedRow;
-  const members = membersOf(desired);
+  const members = decodeMembers(desired);
   return {
-    ...groupAsCreated(initial),
+    ...decodeInitialGroup(initial),
     members,
     nextIncarnation: nextIncarnation!,
     ...(recovery && { recovery }),
@@ -41,16 +43,16 @@ function isChanged(row: GroupRow): row is ChangedRow | RecoveredRow {
   return typeof row[0] === 'object';
 }
 
-function recoveryOf(numbers: readonly number[]): Recovery {
-  const [survivor, ...givenUp] = membersOf(numbers);
+function decodeRecovery(numbers: readonly number[]): Recovery {
+  const [survivor, ...givenUp] = decodeMembers(numbers);
   return { survivor: survivor!, givenUp };
 }
 
-function numbersOf(members: readonly GroupMember[]): readonly number[] {
+function encodeMembers(members: readonly GroupMember[]): readonly number[] {
   return members.flatMap(({ nodeId, incarnation }) => [nodeId, incarnation]);
 }
 
-function membersOf(numbers: readonly number[]): readonly GroupMember[] {
+function decodeMembers(numbers: readonly number[]): readonly GroupMember[] {
   invariant(numbers.length > 0 && numbers.length % 2 === 0, 'members come as pairs', { numbers });
   return Array.from({ length: numbers.length / 2 }, (_, at) => ({
     nodeId: numbers[2 * at]!,
@@ -58,6 +60,6 @@ function membersOf(numbers: readonly number[]): readonly GroupMember[] {
   }));
 }
 
-function groupAsCreated([groupId, ...birthNodeIds]: readonly number[]): GroupInfo {
+function decodeInitialGroup([groupId, ...birthNodeIds]: readonly number[]): GroupInfo {
   return { groupId: groupId!, birthNodeIds };
 }

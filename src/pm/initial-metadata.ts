@@ -12,14 +12,14 @@ import { desiredMembers, INCARNATION_MAX } from '../cluster/group-members.js';
 import { isManagerTable, managerTable, userTables } from '../cluster/manager-table.js';
 import type { GroupInfo, Topology } from '../cluster/topology.js';
 import { maxOf } from '../util/lists.js';
-import { awaitedState } from './migration/destination.js';
-import { slotMoveId } from './migration/migration-state.js';
+import { reservedState } from './migration/destination.js';
+import { slotMigrationId } from './migration/migration-state.js';
 import { emptyState, MODEL_VERSION, type NodeRecord, type State } from './model.js';
 
 /** Epoch of a new cluster's topology before any manager has written. */
 const FIRST_EPOCH = 1;
 
-export interface Founder {
+export interface InitialMetadataOptions {
   /** Registration key of the node whose manager writes the initial metadata. */
   readonly registrationKey: string;
   readonly commitId: string;
@@ -27,12 +27,13 @@ export interface Founder {
 }
 
 /** The initial metadata for an empty manager's slot, from the topology of the node that leads it. */
-export function foundingState(topology: Topology, founder: Founder): State {
-  const { registrationKey, commitId, nowMs } = founder;
+export function buildInitialState(topology: Topology, options: InitialMetadataOptions): State {
+  const { registrationKey, commitId, nowMs } = options;
   const { clusterId, epoch, nodes, tables } = topology;
-  const own = tables.find(isManagerTable);
-  if (own?.movedIn) return awaitedState(clusterId, slotMoveId(own.groups[0]!.groupId));
-  if (epoch !== FIRST_EPOCH) return recovered(topology, commitId, nowMs);
+  const metadataTable = tables.find(isManagerTable);
+  if (metadataTable?.movedIn)
+    return reservedState(clusterId, slotMigrationId(metadataTable.groups[0]!.groupId));
+  if (epoch !== FIRST_EPOCH) return buildRecoveredState(topology, commitId, nowMs);
   const next = (ids: readonly number[]): number => maxOf(ids, 0) + 1;
   const empty = emptyState(clusterId);
   return {
@@ -55,21 +56,21 @@ const GROUP_IDS_SKIPPED = 1_000_000;
 const INCARNATIONS_SKIPPED = 100;
 
 /** The topology with the latest epoch. It holds all that older ones of the same cluster do. */
-export function newestOf(topologies: readonly Topology[]): Topology {
+export function newestTopology(topologies: readonly Topology[]): Topology {
   return topologies.reduce((newest, other) => (other.epoch > newest.epoch ? other : newest));
 }
 
 /** The topology with the manager's table dropped. Nodes then destroy its replicas, so that the old manager can't run beside the new one. */
-export function withoutManager(topology: Topology): Topology {
+export function withoutManagerTable(topology: Topology): Topology {
   const { tables, droppedTableIds = [] } = topology;
-  const gone = tables.filter(isManagerTable).map(({ tableId }) => tableId);
-  if (gone.length === 0) return topology;
-  return { ...topology, tables: userTables(tables), droppedTableIds: [...droppedTableIds, ...gone] };
+  const droppedIds = tables.filter(isManagerTable).map(({ tableId }) => tableId);
+  if (droppedIds.length === 0) return topology;
+  return { ...topology, tables: userTables(tables), droppedTableIds: [...droppedTableIds, ...droppedIds] };
 }
 
 /** The topology with a new manager's table whose only voter is this node. Its epoch is above any that a node knows. */
-export function withNewManager(topology: Topology, nodeId: number): Topology {
-  const without = withoutManager(topology);
+export function withNewManagerTable(topology: Topology, nodeId: number): Topology {
+  const without = withoutManagerTable(topology);
   const groupIds = topology.tables.flatMap(({ groups }) => groups.map(({ groupId }) => groupId));
   const tableIds = [...topology.tables.map((table) => table.tableId), ...(topology.droppedTableIds ?? [])];
   const table = managerTable(
@@ -80,7 +81,7 @@ export function withNewManager(topology: Topology, nodeId: number): Topology {
   return { ...without, epoch: topology.epoch + EPOCHS_SKIPPED, tables: [...without.tables, table] };
 }
 
-export function recovered(topology: Topology, commitId: string, nowMs: number): State {
+export function buildRecoveredState(topology: Topology, commitId: string, nowMs: number): State {
   const {
     clusterId,
     epoch,
@@ -92,11 +93,11 @@ export function recovered(topology: Topology, commitId: string, nowMs: number): 
     users = [],
   } = topology;
   const groups = tables.flatMap((table) => table.groups);
-  const membersOf = (group: GroupInfo): readonly number[] => [
+  const memberNodeIds = (group: GroupInfo): readonly number[] => [
     ...group.birthNodeIds,
     ...desiredMembers(group).map(({ nodeId }) => nodeId),
   ];
-  const nodeIds = [...nodes.map(({ nodeId }) => nodeId), ...removedNodeIds, ...groups.flatMap(membersOf)];
+  const nodeIds = [...nodes.map(({ nodeId }) => nodeId), ...removedNodeIds, ...groups.flatMap(memberNodeIds)];
   return {
     cluster: {
       version: MODEL_VERSION,
@@ -128,5 +129,5 @@ function withLaterIncarnations(group: GroupInfo): GroupInfo {
 }
 
 function largest(numbers: readonly number[]): number {
-  return numbers.reduce((most, one) => Math.max(most, one), 0);
+  return numbers.reduce((max, value) => Math.max(max, value), 0);
 }

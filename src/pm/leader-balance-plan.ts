@@ -7,7 +7,7 @@
  * two fewer improves the spread with the fewest transfers. When no such path is left, nothing better exists. Each table is evened first. Then the
  * totals over all tables are evened, along edges that leave each table as even as it was.
  */
-import { grouped } from '../util/group-by.js';
+import { groupBy } from '../util/group-by.js';
 
 export interface GroupLeadership {
   readonly groupId: number;
@@ -24,13 +24,13 @@ export function placeLeaders(
   movesMax = Number.POSITIVE_INFINITY,
 ): ReadonlyMap<number, number> {
   const moves = new Map<number, number>();
-  const rest: GroupLeadership[] = [];
+  const remaining: GroupLeadership[] = [];
   for (const group of groups) {
     const preferred = group.targetNodeIds.find(isPreferred);
-    if (preferred === undefined) rest.push(group);
+    if (preferred === undefined) remaining.push(group);
     else if (!isPreferred(group.leaderNodeId) && moves.size < movesMax) moves.set(group.groupId, preferred);
   }
-  return new Map([...moves, ...balanceLeaders(rest, movesMax - moves.size)]);
+  return new Map([...moves, ...balanceLeaders(remaining, movesMax - moves.size)]);
 }
 
 /**
@@ -41,16 +41,17 @@ export function balanceLeaders(
   groups: readonly GroupLeadership[],
   movesMax = Number.POSITIVE_INFINITY,
 ): ReadonlyMap<number, number> {
-  const board = new Board(groups, movesMax);
-  const byTable = grouped(groups, ({ tableId }) => tableId);
-  for (const tableId of board.tableIds()) board.even(byTable.get(tableId)!, board.countsOf(tableId));
-  board.even(groups, board.overall, (group, to) => board.keepsTableEven(group, to));
-  return board.moves();
+  const assignment = new LeaderAssignment(groups, movesMax);
+  const byTable = groupBy(groups, ({ tableId }) => tableId);
+  for (const tableId of assignment.tableIds())
+    assignment.balance(byTable.get(tableId)!, assignment.countsForTable(tableId));
+  assignment.balance(groups, assignment.overall, (group, to) => assignment.keepsTableBalanced(group, to));
+  return assignment.moves();
 }
 
 type Counts = Map<number, number>;
 
-type Allowed = (group: GroupLeadership, to: number) => boolean;
+type MoveFilter = (group: GroupLeadership, to: number) => boolean;
 
 interface Edge {
   readonly group: GroupLeadership;
@@ -58,7 +59,7 @@ interface Edge {
 }
 
 /** The plan so far: the leader of each group, and how many groups each node leads. */
-class Board {
+class LeaderAssignment {
   private readonly leaderOf = new Map<number, number>();
   private readonly byTable = new Map<number, Counts>();
   readonly overall: Counts = new Map();
@@ -84,19 +85,19 @@ class Board {
     return [...this.byTable.keys()].sort((a, b) => a - b);
   }
 
-  countsOf(tableId: number): Counts {
+  countsForTable(tableId: number): Counts {
     return this.byTable.get(tableId)!;
   }
 
   /** Makes `counts` as even as moves of these groups can. Without `allowed` a group may move to any of its targets. */
-  even(movable: readonly GroupLeadership[], counts: Counts, allowed?: Allowed): void {
-    const led = new Map([...counts.keys()].map((nodeId) => [nodeId, new Set<GroupLeadership>()]));
-    for (const group of movable) led.get(this.leaderOf.get(group.groupId)!)!.add(group);
+  balance(movable: readonly GroupLeadership[], counts: Counts, allowed?: MoveFilter): void {
+    const groupsLed = new Map([...counts.keys()].map((nodeId) => [nodeId, new Set<GroupLeadership>()]));
+    for (const group of movable) groupsLed.get(this.leaderOf.get(group.groupId)!)!.add(group);
     // A search may visit every node, and a move changes the edges of only two nodes: all other edges are cached for the next search.
-    const known = new Map<number, readonly Edge[]>();
+    const edgeCache = new Map<number, readonly Edge[]>();
     const edgesOf = (from: number): readonly Edge[] => {
-      if (!known.has(from)) known.set(from, this.edges(from, led.get(from)!, allowed));
-      return known.get(from)!;
+      if (!edgeCache.has(from)) edgeCache.set(from, this.edges(from, groupsLed.get(from)!, allowed));
+      return edgeCache.get(from)!;
     };
     for (
       let path = this.nextPath(counts, edgesOf);
@@ -105,14 +106,14 @@ class Board {
     ) {
       for (const { group, to } of path) {
         const from = this.leaderOf.get(group.groupId)!;
-        led.get(from)!.delete(group);
-        led.get(to)!.add(group);
-        known.delete(from);
-        known.delete(to);
+        groupsLed.get(from)!.delete(group);
+        groupsLed.get(to)!.add(group);
+        edgeCache.delete(from);
+        edgeCache.delete(to);
         this.move(group, to);
       }
       // What is allowed may have changed for any node.
-      if (allowed !== undefined) known.clear();
+      if (allowed !== undefined) edgeCache.clear();
     }
   }
 
@@ -133,8 +134,8 @@ class Board {
   }
 
   /** True when the table's spread does not grow by moving `group`. */
-  keepsTableEven(group: GroupLeadership, to: number): boolean {
-    const counts = this.countsOf(group.tableId);
+  keepsTableBalanced(group: GroupLeadership, to: number): boolean {
+    const counts = this.countsForTable(group.tableId);
     return counts.get(to)! < counts.get(this.leaderOf.get(group.groupId)!)!;
   }
 
@@ -144,13 +145,13 @@ class Board {
   }
 
   /** A node's outgoing edges, sorted by target, one for each target. A group that has moved already is preferred: it costs no further transfer. */
-  private edges(from: number, led: Iterable<GroupLeadership>, allowed?: Allowed): readonly Edge[] {
+  private edges(from: number, groupsLed: Iterable<GroupLeadership>, allowed?: MoveFilter): readonly Edge[] {
     const out = new Map<number, Edge>();
-    for (const group of led) {
+    for (const group of groupsLed) {
       for (const to of group.targetNodeIds) {
         if (to === from || allowed?.(group, to) === false) continue;
-        const known = out.get(to);
-        if (known === undefined || (from !== group.leaderNodeId && !this.hasMoved(known.group))) {
+        const existing = out.get(to);
+        if (existing === undefined || (from !== group.leaderNodeId && !this.hasMoved(existing.group))) {
           out.set(to, { group, to });
         }
       }
@@ -166,7 +167,7 @@ class Board {
     this.movesLeft -= 1;
     const from = this.leaderOf.get(group.groupId)!;
     this.leaderOf.set(group.groupId, to);
-    for (const counts of [this.countsOf(group.tableId), this.overall]) {
+    for (const counts of [this.countsForTable(group.tableId), this.overall]) {
       add(counts, from, -1);
       add(counts, to, 1);
     }
@@ -194,17 +195,17 @@ function shortestPath(
         next.push([...path, edge]);
       }
     level = next;
-    const goals = level.filter((path) => counts.get(endOf(path))! <= counts.get(source)! - 2);
+    const goals = level.filter((path) => counts.get(destination(path))! <= counts.get(source)! - 2);
     if (goals.length > 0) {
       return goals.reduce((best, path) =>
-        counts.get(endOf(path))! < counts.get(endOf(best))! ? path : best,
+        counts.get(destination(path))! < counts.get(destination(best))! ? path : best,
       );
     }
   }
   return undefined;
 }
 
-function endOf(path: readonly Edge[]): number {
+function destination(path: readonly Edge[]): number {
   return path.at(-1)!.to;
 }
 

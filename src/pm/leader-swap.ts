@@ -12,37 +12,37 @@ export interface LoadedLeadership extends GroupLeadership {
 }
 
 /** A node is relieved when its load is this many times the average. */
-const BUSY = 1.25;
+const OVERLOAD_FACTOR = 1.25;
 /** Below this average, in commands a second and node, no exchange is worth its cost. */
-const LOAD_THAT_COUNTS = 500;
+const AVERAGE_LOAD_MIN = 500;
 /** An exchange must lower the highest load by this part of the average. */
-const WORTH = 0.1;
+const IMPROVEMENT_MIN = 0.1;
 /** Slots of the busiest node that are considered, and slots of other nodes for each of them. */
 const CANDIDATES_MAX = 32;
 
 /** Group -> node that should lead it instead, for two groups or none. */
-export function loadExchange(groups: readonly LoadedLeadership[]): ReadonlyMap<number, number> {
+export function planLeaderSwap(groups: readonly LoadedLeadership[]): ReadonlyMap<number, number> {
   const loads = new Map<number, number>();
   for (const { targetNodeIds, leaderNodeId, load } of groups) {
     for (const nodeId of targetNodeIds) loads.set(nodeId, loads.get(nodeId) ?? 0);
     loads.set(leaderNodeId, (loads.get(leaderNodeId) ?? 0) + load);
   }
   const average = [...loads.values()].reduce((sum, load) => sum + load, 0) / Math.max(1, loads.size);
-  const [busiest, most] = [...loads].reduce((a, b) => (b[1] > a[1] ? b : a), [0, 0]);
-  if (average < LOAD_THAT_COUNTS || most < average * BUSY) return new Map();
+  const [busiest, peakLoad] = [...loads].reduce((a, b) => (b[1] > a[1] ? b : a), [0, 0]);
+  if (average < AVERAGE_LOAD_MIN || peakLoad < average * OVERLOAD_FACTOR) return new Map();
 
   let best: ReadonlyMap<number, number> = new Map();
-  let bestMost = most - average * WORTH;
-  const own = groups.filter((group) => group.leaderNodeId === busiest && group.targetNodeIds.length > 1);
-  for (const given of hottest(own)) {
-    for (const taken of coldestFor(given, groups)) {
-      const change = given.load - taken.load;
-      const after = Math.max(most - change, loads.get(taken.leaderNodeId)! + change);
-      if (after >= bestMost) continue;
-      bestMost = after;
+  let bestPeakLoad = peakLoad - average * IMPROVEMENT_MIN;
+  const movable = groups.filter((group) => group.leaderNodeId === busiest && group.targetNodeIds.length > 1);
+  for (const hot of hottest(movable)) {
+    for (const cold of swapCandidates(hot, groups)) {
+      const change = hot.load - cold.load;
+      const peakAfterSwap = Math.max(peakLoad - change, loads.get(cold.leaderNodeId)! + change);
+      if (peakAfterSwap >= bestPeakLoad) continue;
+      bestPeakLoad = peakAfterSwap;
       best = new Map([
-        [given.groupId, taken.leaderNodeId],
-        [taken.groupId, given.leaderNodeId],
+        [hot.groupId, cold.leaderNodeId],
+        [cold.groupId, hot.leaderNodeId],
       ]);
     }
   }
@@ -54,17 +54,17 @@ function hottest(groups: readonly LoadedLeadership[]): readonly LoadedLeadership
 }
 
 /** The least loaded slots of the same table that could swap leaders with `given`. */
-function coldestFor(
-  given: LoadedLeadership,
+function swapCandidates(
+  hot: LoadedLeadership,
   groups: readonly LoadedLeadership[],
 ): readonly LoadedLeadership[] {
   return groups
     .filter(
       ({ tableId, leaderNodeId, targetNodeIds }) =>
-        tableId === given.tableId &&
-        leaderNodeId !== given.leaderNodeId &&
-        given.targetNodeIds.includes(leaderNodeId) &&
-        targetNodeIds.includes(given.leaderNodeId),
+        tableId === hot.tableId &&
+        leaderNodeId !== hot.leaderNodeId &&
+        hot.targetNodeIds.includes(leaderNodeId) &&
+        targetNodeIds.includes(hot.leaderNodeId),
     )
     .sort((a, b) => a.load - b.load || a.groupId - b.groupId)
     .slice(0, CANDIDATES_MAX);

@@ -15,20 +15,20 @@ export interface LeadershipOptions {
   /** Where others reach this PM's gRPC. */
   readonly address: string;
   /** Called on election, to read what former leaders wrote. Rejects when the store fails; called again while this PM leads. */
-  begin(): Promise<void>;
+  initialize(): Promise<void>;
   /** Called when this PM wins or loses leadership, and when another leader becomes known. */
   onChange(): void;
 }
 
-const BEGIN_RETRY_MS = 500;
+const INITIALIZE_RETRY_MS = 500;
 
 export class Leadership {
   private readonly campaign: Campaign;
-  private held: StoreCompare | undefined;
-  private begun = false;
+  private heldFence: StoreCompare | undefined;
+  private isInitialized = false;
   private knownLeader: string | undefined;
   /** The leader that other managers have named while the store names none (health/leader-search.ts). */
-  private foundLeader: string | undefined;
+  private discoveredLeader: string | undefined;
   private timer: Timer | undefined;
 
   constructor(private readonly options: LeadershipOptions) {
@@ -37,21 +37,21 @@ export class Leadership {
       onElected: (fence) => {
         // Revision 0 would ask for the key to be absent, and fence nothing.
         invariant(fence.key === LEADER_KEY && fence.revision > 0, 'elected without a fence', { fence });
-        invariant(this.held === undefined, 'elected while leading', { held: this.held, fence });
+        invariant(this.heldFence === undefined, 'elected while leading', { held: this.heldFence, fence });
         env.log.info('this PM leads', { address });
-        this.held = fence;
-        this.foundLeader = undefined;
-        void this.begin(fence);
+        this.heldFence = fence;
+        this.discoveredLeader = undefined;
+        void this.initialize(fence);
       },
-      onLost: (why) => {
-        env.log.warn('this PM leads no more', { why });
-        this.held = undefined;
-        this.begun = false;
+      onLost: (reason) => {
+        env.log.warn('this PM leads no more', { why: reason });
+        this.heldFence = undefined;
+        this.isInitialized = false;
         options.onChange();
       },
       onLeader: (candidate) => {
         this.knownLeader = candidate;
-        if (this.knowsLeader) this.foundLeader = undefined;
+        if (this.knowsLeader) this.discoveredLeader = undefined;
         options.onChange();
       },
     });
@@ -59,23 +59,25 @@ export class Leadership {
 
   /** The compare that every write must carry; undefined while this PM doesn't lead. */
   fence(): StoreCompare | undefined {
-    return this.held;
+    return this.heldFence;
   }
 
   /** True once this PM is elected and has read all that former leaders wrote. */
   get isLeading(): boolean {
-    return this.held !== undefined && this.begun;
+    return this.heldFence !== undefined && this.isInitialized;
   }
 
   /** Address of the leading PM, if it is another one. */
   get otherLeader(): string | undefined {
-    if (this.held !== undefined) return undefined;
-    return this.knowsLeader ? this.knownLeader : this.foundLeader;
+    if (this.heldFence !== undefined) return undefined;
+    return this.knowsLeader ? this.knownLeader : this.discoveredLeader;
   }
 
   /** Whether the store has elected this PM, or names another one. */
   get knowsLeader(): boolean {
-    return this.held !== undefined || (this.knownLeader ?? this.options.address) !== this.options.address;
+    return (
+      this.heldFence !== undefined || (this.knownLeader ?? this.options.address) !== this.options.address
+    );
   }
 
   /** This PM's address while it leads. */
@@ -83,38 +85,38 @@ export class Leadership {
     return this.isLeading ? this.options.address : undefined;
   }
 
-  setFoundLeader(address: string | undefined): void {
+  setDiscoveredLeader(address: string | undefined): void {
     const other = address === this.options.address ? undefined : address;
-    if (this.knowsLeader || other === this.foundLeader) return;
-    this.foundLeader = other;
+    if (this.knowsLeader || other === this.discoveredLeader) return;
+    this.discoveredLeader = other;
     this.options.onChange();
   }
 
   /** Why the metadata can't be changed now; undefined if it can, here or at the leading PM. */
-  get trouble(): string | undefined {
-    const { trouble } = this.options.store;
-    if (trouble !== undefined) return trouble;
+  get unavailableReason(): string | undefined {
+    const { unavailableReason } = this.options.store;
+    if (unavailableReason !== undefined) return unavailableReason;
     return this.isLeading || this.otherLeader !== undefined ? undefined : 'no placement manager (PM) leads';
   }
 
   /** Gives up leadership at once, so that the next PM need not wait for the lease to expire. */
   async resign(): Promise<void> {
     this.timer?.cancel();
-    this.held = undefined;
-    this.begun = false;
+    this.heldFence = undefined;
+    this.isInitialized = false;
     await this.campaign.resign();
   }
 
-  private async begin(fence: StoreCompare): Promise<void> {
+  private async initialize(fence: StoreCompare): Promise<void> {
     try {
-      await this.options.begin();
-      if (this.held !== fence) return;
-      this.begun = true;
+      await this.options.initialize();
+      if (this.heldFence !== fence) return;
+      this.isInitialized = true;
       this.options.onChange();
     } catch (error) {
       this.options.env.log.warn('metadata not read yet', { why: String(error) });
-      if (this.held !== fence) return;
-      this.timer = this.options.env.after(BEGIN_RETRY_MS, () => void this.begin(fence));
+      if (this.heldFence !== fence) return;
+      this.timer = this.options.env.after(INITIALIZE_RETRY_MS, () => void this.initialize(fence));
     }
   }
 }

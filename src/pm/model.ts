@@ -22,10 +22,10 @@ import {
 import { invariant } from '../util/assert.js';
 import { minOf, pushAll } from '../util/lists.js';
 import { PmError } from './errors.js';
-import type { MoveMark } from './migration/migration-state.js';
+import type { MigrationState } from './migration/migration-state.js';
 import type { Operation } from './operations/operation.js';
 import type { StoreRecord, StoreWrite } from './store.js';
-import { type ChangeCounts, decodeTables, isInParts, tableDeletes, tableWrites } from './table-records.js';
+import { type ChangeCounts, decodeTables, isChunked, tableDeletes, tableWrites } from './table-records.js';
 
 /** Prefix of all keys that PM lists and watches. */
 export const METADATA_PREFIX = 'meta/';
@@ -39,10 +39,10 @@ const OPERATIONS_KEY = 'meta/operations';
 export const DEFAULT_TABLE_NAME = 'default';
 /** Version of metadata that the first release can read: no table is in parts, and none was split or merged. */
 export const MODEL_VERSION = 1;
-const VERSION_WITH_PARTS = 2;
+const VERSION_WITH_CHUNKS = 2;
 const VERSION_WITH_SPLITS = 3;
 /** Version of a store that `talus pm move` has marked. Earlier releases would ignore the mark and keep managing: this number stops them. */
-const VERSION_WITH_MARK = 4;
+const VERSION_WITH_MIGRATION = 4;
 /** Version of a store in which a table has change records (table-records.ts). */
 const VERSION_WITH_CHANGES = 5;
 /** How many ids of dropped tables are kept. A node that was down for more drops than this never deletes the data of the oldest. */
@@ -62,7 +62,7 @@ export interface ClusterRecord {
   /** Hash of the configured password that table default was last given. */
   readonly obeyedPasswordHash?: string;
   /** Set by `talus pm move` while this store awaits the metadata, and after the metadata has left it. No commit is possible then. */
-  readonly move?: MoveMark;
+  readonly move?: MigrationState;
   /** How many change records the tables have in this store (table-records.ts). Absent: none has any. */
   readonly changeCounts?: ChangeCounts;
   /** Random, new in each transaction: shows whose transaction was the last one. */
@@ -125,7 +125,7 @@ export interface Change {
   readonly operations?: readonly Operation[];
 }
 
-export function firstCluster(clusterId: string): ClusterRecord {
+export function initialClusterRecord(clusterId: string): ClusterRecord {
   return {
     version: MODEL_VERSION,
     clusterId,
@@ -139,7 +139,7 @@ export function firstCluster(clusterId: string): ClusterRecord {
 
 export function emptyState(clusterId: string): State {
   const nothing = { nodes: [], removedNodes: [], tables: [], users: [], operations: [] };
-  return { cluster: firstCluster(clusterId), ...nothing };
+  return { cluster: initialClusterRecord(clusterId), ...nothing };
 }
 
 /** Undefined while the cluster record has not been written. */
@@ -153,25 +153,25 @@ export function decodeState(records: readonly StoreRecord[]): State | undefined 
   });
   // While `talus pm move` fills this store, the other records may be incomplete.
   if (cluster.move?.kind === 'awaited') return { ...emptyState(cluster.clusterId), cluster };
-  const under = (prefix: string): readonly StoreRecord[] =>
+  const withPrefix = (prefix: string): readonly StoreRecord[] =>
     records.filter(({ key }) => key.startsWith(prefix));
   const byKey = new Map(records.map((record) => [record.key, record]));
   return {
     cluster,
-    nodes: under(NODE_PREFIX)
+    nodes: withPrefix(NODE_PREFIX)
       .map(({ value }) => JSON.parse(value) as NodeRecord)
       .sort((a, b) => a.nodeId - b.nodeId),
-    removedNodes: under(REMOVED_PREFIX)
+    removedNodes: withPrefix(REMOVED_PREFIX)
       .map(({ value }) => JSON.parse(value) as RemovedNode)
       .sort((a, b) => a.nodeId - b.nodeId),
-    tables: withOwners(decodeTables({ records: byKey, changeCounts: cluster.changeCounts ?? {} })),
-    users: under(USERS_KEY).flatMap(({ value }) => JSON.parse(value) as UserInfo[]),
-    operations: under(OPERATIONS_KEY).flatMap(({ value }) => JSON.parse(value) as Operation[]),
+    tables: withDatabasePasswords(decodeTables({ records: byKey, changeCounts: cluster.changeCounts ?? {} })),
+    users: withPrefix(USERS_KEY).flatMap(({ value }) => JSON.parse(value) as UserInfo[]),
+    operations: withPrefix(OPERATIONS_KEY).flatMap(({ value }) => JSON.parse(value) as Operation[]),
   };
 }
 
 /** The store's writes for a change, the cluster record first. `after` is the state with the change, `records` are those of the store without it. */
-export function writesOf(
+export function encodeChange(
   after: State,
   change: Change,
   records: ReadonlyMap<string, StoreRecord>,
@@ -179,12 +179,12 @@ export function writesOf(
   const { dropTableId } = change;
   const stored = { records, changeCounts: after.cluster.changeCounts ?? {} };
   // PMs are upgraded before the nodes, so every PM has at least the nodes' feature level.
-  const takesChanges = featureLevelOf(after) >= TABLE_CHANGES_LEVEL;
-  const writes = plainWrites(change);
+  const supportsDeltas = clusterFeatureLevel(after) >= TABLE_CHANGES_LEVEL;
+  const writes = simpleRecordWrites(change);
   const counts = { ...stored.changeCounts };
   for (const table of tablesPutBy(change)) {
-    const { writes: some, changeCount } = tableWrites(table, stored, takesChanges);
-    pushAll(writes, some);
+    const { writes: tableUpdates, changeCount } = tableWrites(table, stored, supportsDeltas);
+    pushAll(writes, tableUpdates);
     counts[table.tableId] = changeCount;
   }
   if (dropTableId !== undefined) {
@@ -195,29 +195,32 @@ export function writesOf(
 }
 
 /** The writes that store a whole state in an empty store, the cluster record first. */
-export function stateWrites(state: State): readonly StoreWrite[] {
+export function encodeState(state: State): readonly StoreWrite[] {
   const { nodes, removedNodes, tables, users, operations } = state;
   const nothing = { records: new Map(), changeCounts: {} };
   return [
     clusterWrite(state, {}),
-    ...nodes.flatMap((putNode) => plainWrites({ putNode })),
-    ...removedNodes.flatMap((removeNode) => plainWrites({ removeNode })),
+    ...nodes.flatMap((putNode) => simpleRecordWrites({ putNode })),
+    ...removedNodes.flatMap((removeNode) => simpleRecordWrites({ removeNode })),
     ...tables.flatMap((table) => tableWrites(table, nothing, false).writes),
-    ...(users.length > 0 ? plainWrites({ users }) : []),
-    ...(operations.length > 0 ? plainWrites({ operations }) : []),
+    ...(users.length > 0 ? simpleRecordWrites({ users }) : []),
+    ...(operations.length > 0 ? simpleRecordWrites({ operations }) : []),
   ];
 }
 
 function clusterWrite(state: State, counts: ChangeCounts): StoreWrite {
   const { changeCounts: _before, ...rest } = state.cluster;
-  const some = Object.entries(counts).filter(([, count]) => count > 0);
-  const cluster = { ...rest, ...(some.length > 0 && { changeCounts: Object.fromEntries(some) }) };
+  const nonZeroCounts = Object.entries(counts).filter(([, count]) => count > 0);
+  const cluster = {
+    ...rest,
+    ...(nonZeroCounts.length > 0 && { changeCounts: Object.fromEntries(nonZeroCounts) }),
+  };
   const value = JSON.stringify({ ...cluster, version: versionFor(cluster, state.tables) });
   return { kind: 'put', key: CLUSTER_KEY, value };
 }
 
 /** The writes for all of a change but the cluster record and the tables. */
-function plainWrites({ putNode, removeNode, users, operations }: Change): StoreWrite[] {
+function simpleRecordWrites({ putNode, removeNode, users, operations }: Change): StoreWrite[] {
   const writes: StoreWrite[] = [];
   if (users) writes.push({ kind: 'put', key: USERS_KEY, value: JSON.stringify(users) });
   if (operations) writes.push({ kind: 'put', key: OPERATIONS_KEY, value: JSON.stringify(operations) });
@@ -234,17 +237,19 @@ function plainWrites({ putNode, removeNode, users, operations }: Change): StoreW
 export function applyChange(state: State, cluster: ClusterRecord, change: Change): State {
   const { putNode, removeNode, dropTableId } = change;
   const idOf = (node: { readonly nodeId: number }): number => node.nodeId;
-  const nodes = putNode ? replaced(state.nodes, putNode, idOf) : state.nodes;
+  const nodes = putNode ? upsert(state.nodes, putNode, idOf) : state.nodes;
   const put = tablesPutBy(change);
   for (const table of put) checkTable(state, table, dropTableId);
   const replacedIds = new Set([dropTableId, ...put.map(({ tableId }) => tableId)]);
-  const staying = state.tables.filter(({ tableId }) => !replacedIds.has(tableId));
+  const unchanged = state.tables.filter(({ tableId }) => !replacedIds.has(tableId));
   const tables =
-    put.length === 0 ? staying : withOwners([...staying, ...put].sort((a, b) => a.tableId - b.tableId));
+    put.length === 0
+      ? unchanged
+      : withDatabasePasswords([...unchanged, ...put].sort((a, b) => a.tableId - b.tableId));
   return {
     cluster: { ...cluster, version: versionFor(cluster, tables) },
     nodes: nodes.filter((node) => node.nodeId !== removeNode?.nodeId),
-    removedNodes: removeNode ? replaced(state.removedNodes, removeNode, idOf) : state.removedNodes,
+    removedNodes: removeNode ? upsert(state.removedNodes, removeNode, idOf) : state.removedNodes,
     tables,
     users: change.users ?? state.users,
     operations: change.operations ?? state.operations,
@@ -260,8 +265,8 @@ function checkTable({ tables }: State, table: TableInfo, dropTableId: number | u
     slots,
     groups: groups.length,
   });
-  const isOwnPair = tables.every((other) => (other.tableId === tableId) === (other.name === name));
-  invariant(isOwnPair, 'two tables are to share a name or an id', { tableId, name });
+  const isUnique = tables.every((other) => (other.tableId === tableId) === (other.name === name));
+  invariant(isUnique, 'two tables are to share a name or an id', { tableId, name });
 }
 
 function tablesPutBy({ putTable, putTables = [] }: Change): readonly TableInfo[] {
@@ -269,24 +274,24 @@ function tablesPutBy({ putTable, putTables = [] }: Change): readonly TableInfo[]
 }
 
 /** Slots were or are being split or merged, or keys lie by range: earlier versions would look for keys in the wrong slots. */
-export function isReshaped({ by, cuts, merges, starts }: TableInfo): boolean {
-  return (by ?? cuts ?? merges ?? starts) !== undefined;
+export function needsSplitSupport({ by, cuts: splits, merges, starts }: TableInfo): boolean {
+  return (by ?? splits ?? merges ?? starts) !== undefined;
 }
 
 function versionFor({ move, changeCounts }: ClusterRecord, tables: readonly TableInfo[]): number {
   if (changeCounts !== undefined) return VERSION_WITH_CHANGES;
-  if (move !== undefined) return VERSION_WITH_MARK;
-  if (tables.some(isReshaped)) return VERSION_WITH_SPLITS;
-  return tables.some(isInParts) ? VERSION_WITH_PARTS : MODEL_VERSION;
+  if (move !== undefined) return VERSION_WITH_MIGRATION;
+  if (tables.some(needsSplitSupport)) return VERSION_WITH_SPLITS;
+  return tables.some(isChunked) ? VERSION_WITH_CHUNKS : MODEL_VERSION;
 }
 
 /** The part of the state that nodes get. */
-export function topologyOf(state: State): Topology {
+export function buildTopology(state: State): Topology {
   return {
     clusterId: state.cluster.clusterId,
     epoch: state.cluster.epoch,
-    nodes: state.nodes.map(nodeInfoOf),
-    featureLevel: featureLevelOf(state),
+    nodes: state.nodes.map(toNodeInfo),
+    featureLevel: clusterFeatureLevel(state),
     tables: state.tables,
     ...(state.cluster.droppedTableIds && { droppedTableIds: state.cluster.droppedTableIds }),
     ...(state.removedNodes.length > 0 && { removedNodeIds: state.removedNodes.map(({ nodeId }) => nodeId) }),
@@ -295,7 +300,7 @@ export function topologyOf(state: State): Topology {
 }
 
 /** The lowest level of all nodes. */
-export function featureLevelOf({ nodes }: State): number {
+export function clusterFeatureLevel({ nodes }: State): number {
   return minOf(
     nodes.map((node) => node.featureLevel ?? FIRST_LEVEL),
     FEATURE_LEVEL,
@@ -303,25 +308,25 @@ export function featureLevelOf({ nodes }: State): number {
 }
 
 /** Leaves out what only PM needs. */
-function nodeInfoOf(node: NodeRecord): NodeInfo {
-  const { registrationKey: _secret, featureLevel: _ofBuild, draining: _ofPlans, ...info } = node;
+function toNodeInfo(node: NodeRecord): NodeInfo {
+  const { registrationKey: _secret, featureLevel: _featureLevel, draining: _draining, ...info } = node;
   return info;
 }
 
 /** Whether the node may get new copies. */
-export function takesCopies(node: NodeRecord, view: { isAlive(nodeId: number): boolean }): boolean {
+export function acceptsReplicas(node: NodeRecord, view: { isAlive(nodeId: number): boolean }): boolean {
   return node.draining !== true && view.isAlive(node.nodeId);
 }
 
-export function tableNamed(state: State, name: string): TableInfo | undefined {
+export function findTable(state: State, name: string): TableInfo | undefined {
   return state.tables.find((table) => table.name === name);
 }
 
-export function groupsOf(state: State): readonly GroupInfo[] {
+export function allGroups(state: State): readonly GroupInfo[] {
   return state.tables.flatMap((table) => table.groups);
 }
 
-function replaced<T>(list: readonly T[], item: T, idOf: (item: T) => number): readonly T[] {
+function upsert<T>(list: readonly T[], item: T, idOf: (item: T) => number): readonly T[] {
   const others = list.filter((other) => idOf(other) !== idOf(item));
   return [...others, item].sort((a, b) => idOf(a) - idOf(b));
 }
@@ -330,13 +335,18 @@ function replaced<T>(list: readonly T[], item: T, idOf: (item: T) => number): re
  * Gives all numbered databases the default user's password, whatever their own records say. A database's record still holds a password, possibly an
  * outdated one, so that an earlier release doesn't take it for unprotected.
  */
-function withOwners(tables: readonly TableInfo[]): readonly TableInfo[] {
+function withDatabasePasswords(tables: readonly TableInfo[]): readonly TableInfo[] {
   const { passwordHash, olderPasswordHash } = tables.find(({ name }) => name === DEFAULT_TABLE_NAME) ?? {};
-  const guard = { ...(passwordHash && { passwordHash }), ...(olderPasswordHash && { olderPasswordHash }) };
-  return tables.map((table) => (isOwned(table) ? { ...withoutPassword(table), ...guard } : table));
+  const passwords = {
+    ...(passwordHash && { passwordHash }),
+    ...(olderPasswordHash && { olderPasswordHash }),
+  };
+  return tables.map((table) =>
+    inheritsDefaultPassword(table) ? { ...withoutPassword(table), ...passwords } : table,
+  );
 }
 
-function isOwned(table: TableInfo): boolean {
+function inheritsDefaultPassword(table: TableInfo): boolean {
   return table.name !== DEFAULT_TABLE_NAME && databaseNumber(table) !== undefined;
 }
 
@@ -349,8 +359,8 @@ function withoutPassword({
 }
 
 /** The group behind a table's name and a slot's number, as an operator types them. */
-export function slotNamed(state: State, tableName: string, slot: number): GroupInfo {
-  const table = tableNamed(state, tableName);
+export function requireSlot(state: State, tableName: string, slot: number): GroupInfo {
+  const table = findTable(state, tableName);
   if (table === undefined) throw new PmError('NOT_FOUND', `there is no table ${JSON.stringify(tableName)}`);
   const group = table.groups[slot];
   if (group !== undefined) return group;

@@ -14,9 +14,9 @@ import type { Log } from '../runtime/env.js';
 import { invariant } from '../util/assert.js';
 import type { Catalog } from './catalog.js';
 import { PmError } from './errors.js';
-import { type ClusterRecord, DEFAULT_TABLE_NAME, type State, tableNamed } from './model.js';
-import type { NewestMetadata } from './stale-metadata-guard.js';
-import { checkPassword, refuseManagerTable } from './validate.js';
+import { type ClusterRecord, DEFAULT_TABLE_NAME, findTable, type State } from './model.js';
+import type { StaleMetadataGuard } from './stale-metadata-guard.js';
+import { checkPassword, rejectIfManagerTable } from './validate.js';
 
 export interface PasswordHashing {
   /** Turns a password into what may be stored. */
@@ -41,7 +41,7 @@ export class Passwords {
     private readonly catalog: Catalog,
     private readonly hashing: PasswordHashing,
     private readonly log: Log,
-    private readonly metadata: Pick<NewestMetadata, 'check'>,
+    private readonly metadataGuard: Pick<StaleMetadataGuard, 'check'>,
   ) {}
 
   async change(name: string, desired: PasswordChange): Promise<State> {
@@ -65,7 +65,7 @@ export class Passwords {
   }
 
   private async trySetConfigured(password: string): Promise<void> {
-    const { cluster, tables } = this.catalog.reached();
+    const { cluster, tables } = this.catalog.requireState();
     const table = tables.find(({ name }) => name === DEFAULT_TABLE_NAME);
     const { obeyedPasswordHash: applied } = cluster;
     if (table === undefined || (applied && (await this.hashing.verifyPassword(password, applied)))) return;
@@ -80,20 +80,20 @@ export class Passwords {
 
   private async put(
     name: string,
-    hashesOf: (table: TableInfo) => Promise<Hashes>,
+    computeHashes: (table: TableInfo) => Promise<Hashes>,
     cluster: Pick<ClusterRecord, 'obeyedPasswordHash'> = {},
   ): Promise<State> {
-    await this.metadata.check();
-    const before = guardedTable(this.catalog.reached(), name);
-    const hashes = await hashesOf(before);
+    await this.metadataGuard.check();
+    const before = requirePasswordTable(this.catalog.requireState(), name);
+    const hashes = await computeHashes(before);
     return this.catalog.commit((current) => {
-      const table = guardedTable(current, name);
-      if (table.tableId !== before.tableId || !isSame(table, before))
+      const table = requirePasswordTable(current, name);
+      if (table.tableId !== before.tableId || !hashesEqual(table, before))
         throw new PmError(
           'UNAVAILABLE',
           `nothing was changed: the password of ${name} was changed at the same time`,
         );
-      if (isSame(table, hashes) && cluster.obeyedPasswordHash === undefined) return undefined;
+      if (hashesEqual(table, hashes) && cluster.obeyedPasswordHash === undefined) return undefined;
       const { passwordHash: _newest, olderPasswordHash: _older, ...rest } = table;
       return { putTable: { ...rest, ...hashes }, cluster };
     });
@@ -101,10 +101,11 @@ export class Passwords {
 
   private async hashesAfter(table: TableInfo, { password, dropOld }: PasswordChange): Promise<Hashes> {
     const { passwordHash, olderPasswordHash } = table;
-    const isThere =
+    const keepsCurrentPassword =
       passwordHash !== undefined &&
       (password === undefined || (await this.hashing.verifyPassword(password, passwordHash)));
-    if (isThere) return { passwordHash, ...(olderPasswordHash && !dropOld && { olderPasswordHash }) };
+    if (keepsCurrentPassword)
+      return { passwordHash, ...(olderPasswordHash && !dropOld && { olderPasswordHash }) };
     if (password === undefined)
       throw new PmError('FAILED_PRECONDITION', `table ${table.name} has no password, so none can be dropped`);
     const newest = await this.hashing.hashPassword(password);
@@ -112,15 +113,15 @@ export class Passwords {
   }
 }
 
-function guardedTable(state: State, name: string): TableInfo {
-  refuseManagerTable(name, 'no client can use it, with a password or without');
-  const table = tableNamed(state, name);
+function requirePasswordTable(state: State, name: string): TableInfo {
+  rejectIfManagerTable(name, 'no client can use it, with a password or without');
+  const table = findTable(state, name);
   if (table === undefined) throw new PmError('NOT_FOUND', `there is no table ${JSON.stringify(name)}`);
   if (table.name === DEFAULT_TABLE_NAME || databaseNumber(table) === undefined) return table;
-  const why = `database ${name} belongs to the default user: change the password of table default`;
-  throw new PmError('FAILED_PRECONDITION', why);
+  const reason = `database ${name} belongs to the default user: change the password of table default`;
+  throw new PmError('FAILED_PRECONDITION', reason);
 }
 
-function isSame(one: Hashes, other: Hashes): boolean {
-  return one.passwordHash === other.passwordHash && one.olderPasswordHash === other.olderPasswordHash;
+function hashesEqual(a: Hashes, b: Hashes): boolean {
+  return a.passwordHash === b.passwordHash && a.olderPasswordHash === b.olderPasswordHash;
 }

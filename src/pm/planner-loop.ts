@@ -15,101 +15,102 @@ import type { Env } from '../runtime/env.js';
 import { InvariantError } from '../util/assert.js';
 import type { Catalog } from './catalog.js';
 import type { Change, State } from './model.js';
-import type { NewestMetadata } from './stale-metadata-guard.js';
+import type { StaleMetadataGuard } from './stale-metadata-guard.js';
 
-export interface Step {
+export interface PlannedAction {
   readonly change: Change;
   /** For the log, once the change is committed. */
-  readonly done?: readonly [text: string, fields: Readonly<Record<string, unknown>>];
+  readonly successLog?: readonly [text: string, fields: Readonly<Record<string, unknown>>];
 }
 
 export interface Planner {
   /** Log message when the planner's change fails. */
-  readonly waiting: string;
+  readonly failureMessage: string;
   /** Whether clients or lost copies wait for it: it is then asked at each report of a node, not only once a second. */
   readonly isUrgent: boolean;
   /** The next change; undefined when nothing is to be done now. A PmError says why it can't be done yet. */
-  next(state: State): Step | undefined;
+  next(state: State): PlannedAction | undefined;
   /** Called while this PM doesn't lead. The planner drops its observations: they would be stale when this PM leads again. */
-  forget?(): void;
+  reset?(): void;
 }
 
-export class Planning {
+export class PlannerLoop {
   private isBusy = false;
   /** Each planner's last failure. It is logged once, and the change is tried again in each round. */
   private readonly failures = new Map<Planner, string>();
   /** Planners whose invariant broke. */
-  private readonly broken = new Set<Planner>();
+  private readonly disabled = new Set<Planner>();
 
   constructor(
     private readonly env: Pick<Env, 'log'>,
     private readonly catalog: Pick<Catalog, 'commit' | 'state'>,
-    private readonly metadata: Pick<NewestMetadata, 'isHeard' | 'check'>,
+    private readonly metadataGuard: Pick<StaleMetadataGuard, 'hasNodeReports' | 'check'>,
     /** The planners, in the order in which they are asked. */
     private readonly planners: readonly Planner[],
   ) {}
 
   /** Called once a second. `isLeading`: this PM may change the metadata. */
   tick(isLeading: boolean): void {
-    if (isLeading) this.begin(this.planners);
-    else for (const planner of this.planners) planner.forget?.();
+    if (isLeading) this.startRound(this.planners);
+    else for (const planner of this.planners) planner.reset?.();
   }
 
   /** Called when a node has reported. */
-  heard(isLeading: boolean): void {
-    if (isLeading) this.begin(this.planners.filter(({ isUrgent }) => isUrgent));
+  onReport(isLeading: boolean): void {
+    if (isLeading) this.startRound(this.planners.filter(({ isUrgent }) => isUrgent));
   }
 
-  private begin(planners: readonly Planner[]): void {
+  private startRound(planners: readonly Planner[]): void {
     // Until all nodes have reported, most seem to be down.
-    if (this.isBusy || !this.metadata.isHeard) return;
-    const wanting = planners.filter((planner) => this.wants(planner));
-    if (wanting.length === 0) return;
+    if (this.isBusy || !this.metadataGuard.hasNodeReports) return;
+    const pending = planners.filter((planner) => this.hasWork(planner));
+    if (pending.length === 0) return;
     this.isBusy = true;
-    void this.round(wanting).finally(() => {
+    void this.runRound(pending).finally(() => {
       this.isBusy = false;
     });
   }
 
-  private wants(planner: Planner): boolean {
+  private hasWork(planner: Planner): boolean {
     const { state } = this.catalog;
     try {
-      return state !== undefined && !this.broken.has(planner) && planner.next(state) !== undefined;
+      return state !== undefined && !this.disabled.has(planner) && planner.next(state) !== undefined;
     } catch (error) {
-      this.failed(planner, error);
+      this.handleError(planner, error);
       return false;
     }
   }
 
-  private async round(planners: readonly Planner[]): Promise<void> {
+  private async runRound(planners: readonly Planner[]): Promise<void> {
     for (const planner of planners)
       await this.commitNext(planner).then(
         () => this.noteFailure(planner, ''),
-        (error: unknown) => this.failed(planner, error),
+        (error: unknown) => this.handleError(planner, error),
       );
   }
 
   private async commitNext(planner: Planner): Promise<void> {
-    await this.metadata.check();
-    let step: Step | undefined;
+    await this.metadataGuard.check();
+    let action: PlannedAction | undefined;
     await this.catalog.commit((state) => {
-      step = planner.next(state);
-      return step?.change;
+      action = planner.next(state);
+      return action?.change;
     });
-    if (step?.done !== undefined) this.env.log.info(...step.done);
+    if (action?.successLog !== undefined) this.env.log.info(...action.successLog);
   }
 
-  private failed(planner: Planner, error: unknown): void {
+  private handleError(planner: Planner, error: unknown): void {
     if (!(error instanceof InvariantError)) return this.noteFailure(planner, String(error));
-    this.broken.add(planner);
+    this.disabled.add(planner);
     this.env.log.error('a planner is broken and plans no more', {
-      waiting: planner.waiting,
+      waiting: planner.failureMessage,
       why: error.stack,
     });
   }
 
-  private noteFailure(planner: Planner, why: string): void {
-    if (why !== '' && why !== this.failures.get(planner)) this.env.log.warn(planner.waiting, { why });
-    this.failures.set(planner, why);
+  private noteFailure(planner: Planner, reason: string): void {
+    if (reason !== '' && reason !== this.failures.get(planner))
+      this.env.log.warn(planner.failureMessage, { why: reason });
+    this.failures.set(planner, reason);
   }
 }

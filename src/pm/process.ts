@@ -5,14 +5,14 @@
  * such as an unreachable etcd, is waited out.
  */
 
-import { keepCertificate, renewCertificate } from '../join/certificate-renewal.js';
+import { renewCertificate, startCertificateRenewal } from '../join/certificate-renewal.js';
 import { requireFreePort } from '../rpc/net/port-check.js';
-import { requireSafeListen, type Security, securityOf } from '../rpc/security/credentials.js';
-import { followSecretFiles } from '../rpc/security/secret-files.js';
-import { tellPmAddress } from '../rpc/services/topology-service.js';
-import { refuseLiveOwner } from '../runtime/directory-lock.js';
+import { loadSecurityFromSettings, requireSafeListen, type Security } from '../rpc/security/credentials.js';
+import { watchSecretFiles } from '../rpc/security/secret-files.js';
+import { announcePmAddress } from '../rpc/services/topology-service.js';
+import { rejectIfDirectoryLocked } from '../runtime/directory-lock.js';
 import { silentLog } from '../runtime/env.js';
-import { openProcessFolder, type ProcessFolder, stopSignal } from '../runtime/process.js';
+import { openProcessDirectory, type ProcessDirectory, waitForStopSignal } from '../runtime/process.js';
 import { systemEnv } from '../runtime/system-env.js';
 import type { PmConfig } from './config.js';
 import { type Pm, startPmServer } from './server.js';
@@ -21,19 +21,19 @@ import { openStore } from './stores/open.js';
 /** Resolves when the ports are open. */
 export async function startPm(config: PmConfig, notes: readonly string[] = []): Promise<Pm> {
   await renewCertificate(config, systemEnv(silentLog).wallMs());
-  const security = securityOf(config);
+  const security = loadSecurityFromSettings(config);
   const { dataDir, host, port, logTo, logLevel } = config;
   // These checks run before the data folder is opened.
-  await refuseLiveOwner(dataDir);
+  await rejectIfDirectoryLocked(dataDir);
   requireSafeListen(security, host, 'the gRPC port of PM');
   await requireFreePort('the gRPC port', host, port);
   await requireFreePort('the HTTP port', host, config.httpPort ?? (port === 0 ? 0 : port + 1));
-  const folder = await openProcessFolder({ dataDir, logTo, logLevel, process: 'pm' });
-  for (const note of notes) folder.log.warn(note);
+  const directory = await openProcessDirectory({ dataDir, logTo, logLevel, process: 'pm' });
+  for (const note of notes) directory.log.warn(note);
   try {
-    return await startIn(folder, config, security);
+    return await startInDirectory(directory, config, security);
   } catch (error) {
-    await folder.close();
+    await directory.close();
     throw error;
   }
 }
@@ -41,23 +41,27 @@ export async function startPm(config: PmConfig, notes: readonly string[] = []): 
 /** Runs until SIGTERM or SIGINT; a second signal ends the wait for a graceful stop. `notes` on the configuration go into the log. */
 export async function runPm(config: PmConfig, notes: readonly string[] = []): Promise<void> {
   // Listen for signals before starting: one that arrives during the start must not leave a pid file behind.
-  const stopped = stopSignal();
+  const stopped = waitForStopSignal();
   const pm = await startPm(config, notes);
   await stopped;
   await pm.close();
 }
 
-async function startIn(folder: ProcessFolder, config: PmConfig, security: Security): Promise<Pm> {
-  const env = systemEnv(folder.log);
+async function startInDirectory(
+  directory: ProcessDirectory,
+  config: PmConfig,
+  security: Security,
+): Promise<Pm> {
+  const env = systemEnv(directory.log);
   const store = await openStore(config, env);
-  const pm = await startPmServer(config, { store, env, security, sendAddress: tellPmAddress }).catch(
+  const pm = await startPmServer(config, { store, env, security, sendAddress: announcePmAddress }).catch(
     async (error: unknown) => {
       await store.close();
       throw error;
     },
   );
-  const endSecretFiles = followSecretFiles(config, security, env);
-  const endRenewals = keepCertificate(config, env);
+  const stopWatchingSecrets = watchSecretFiles(config, security, env);
+  const stopCertificateRenewal = startCertificateRenewal(config, env);
   env.log.info('PM started', {
     port: pm.port,
     httpPort: pm.httpPort,
@@ -67,10 +71,10 @@ async function startIn(folder: ProcessFolder, config: PmConfig, security: Securi
     ...pm,
     close: async () => {
       env.log.info('PM stops');
-      endRenewals();
-      endSecretFiles();
+      stopCertificateRenewal();
+      stopWatchingSecrets();
       await pm.close();
-      await folder.close();
+      await directory.close();
     },
   };
 }

@@ -8,19 +8,24 @@
 import { latestAtEachAddress } from '../cluster/addresses.js';
 import type { NodeInfo, Topology } from '../cluster/topology.js';
 import { AdminClient } from '../rpc/admin/admin-client.js';
-import { callFailure } from '../rpc/grpc/grpc-client.js';
+import { grpcErrorMessage } from '../rpc/grpc/grpc-client.js';
 import { managerAddresses } from '../rpc/placement/manager-addresses.js';
-import { hostPort, type Security, securityOf } from '../rpc/security/credentials.js';
-import { beginManagerAt, topologyAt } from '../rpc/services/topology-service.js';
+import { hostPort, loadSecurityFromSettings, type Security } from '../rpc/security/credentials.js';
+import { bootstrapManagerAt, fetchTopology } from '../rpc/services/topology-service.js';
 import { type Env, pause } from '../runtime/env.js';
-import { openProcessFolder } from '../runtime/process.js';
+import { openProcessDirectory } from '../runtime/process.js';
 import { systemEnv } from '../runtime/system-env.js';
 import { invariant } from '../util/assert.js';
 import { hashPassword } from '../util/password.js';
 import { newId } from './catalog.js';
 import type { PmConfig } from './config.js';
-import { newestOf, recovered, withNewManager, withoutManager } from './initial-metadata.js';
-import { CLUSTER_KEY, decodeState, METADATA_PREFIX, type State, stateWrites } from './model.js';
+import {
+  buildRecoveredState,
+  newestTopology,
+  withNewManagerTable,
+  withoutManagerTable,
+} from './initial-metadata.js';
+import { CLUSTER_KEY, decodeState, encodeState, METADATA_PREFIX, type State } from './model.js';
 import type { MetadataStore } from './store.js';
 import { openStore } from './stores/open.js';
 
@@ -34,22 +39,22 @@ export interface RecoverRequest {
 /** How long the manager must be without a leader to count as lost: longer than an election takes. */
 const LEADERLESS_MS = 10_000;
 /** A leader that has lost its majority steps down within this time. */
-const GIVES_UP_MS = 5000;
-const ASK_MANAGER_MS = 2000;
-const ASK_AGAIN_MS = 500;
+const LEADER_STEP_DOWN_MS = 5000;
+const PM_TIMEOUT_MS = 2000;
+const POLL_MS = 500;
 
-export async function recover(config: PmConfig, desired: RecoverRequest): Promise<State> {
-  const security = securityOf(config);
+export async function recoverMetadata(config: PmConfig, request: RecoverRequest): Promise<State> {
+  const security = loadSecurityFromSettings(config);
   const { dataDir, logTo, logLevel } = config;
-  const folder = await openProcessFolder({ dataDir, logTo, logLevel, process: 'pm' });
-  const env = systemEnv(folder.log);
+  const directory = await openProcessDirectory({ dataDir, logTo, logLevel, process: 'pm' });
+  const env = systemEnv(directory.log);
   try {
-    const { topology } = await askNodes(desired, security, env);
-    const founded = recovered(withoutManager(topology), newId(env), env.wallMs());
+    const { topology } = await collectTopologies(request, security, env);
+    const rebuilt = buildRecoveredState(withoutManagerTable(topology), newId(env), env.wallMs());
     // Record the configured password as applied, as the lost PM had: otherwise it would replace one that an operator has set since.
     const { defaultTablePassword: password } = config;
     const applied = password !== undefined && { obeyedPasswordHash: await hashPassword(password) };
-    const state = { ...founded, cluster: { ...founded.cluster, ...applied } };
+    const state = { ...rebuilt, cluster: { ...rebuilt.cluster, ...applied } };
     const store = await openStore(config, env);
     try {
       await writeMetadata(store, state);
@@ -60,7 +65,7 @@ export async function recover(config: PmConfig, desired: RecoverRequest): Promis
     env.log.info('metadata founded anew from the nodes', { clusterId, epoch });
     return state;
   } finally {
-    await folder.close();
+    await directory.close();
   }
 }
 
@@ -68,20 +73,20 @@ export async function recover(config: PmConfig, desired: RecoverRequest): Promis
  * Like `recover`, for nodes that carry the manager: one remaining node starts a new manager's slot alone, which then gets copies on the others.
  * Resolves as soon as that node has accepted the new topology.
  */
-export async function recoverInNodes(
-  desired: RecoverRequest,
+export async function recoverMetadataInNodes(
+  request: RecoverRequest,
   security: Security,
   env: Env,
 ): Promise<{ readonly node: NodeInfo; readonly topology: Topology }> {
-  const { topology, reachable } = await askNodes(desired, security, env);
-  await refuseLeadingManager(managerAddresses(topology.nodes), security, env);
+  const { topology, reachable } = await collectTopologies(request, security, env);
+  await rejectIfPmHasLeader(managerAddresses(topology.nodes), security, env);
   // A reinstalled machine has the name of the node that it replaced, so only silent nodes count as lost.
-  const left = reachable.filter(({ managerPort }) => managerPort !== undefined);
-  const node = left.find((one) => !isNamedIn(desired.without, one)) ?? left[0];
+  const candidates = reachable.filter(({ managerPort }) => managerPort !== undefined);
+  const node = candidates.find((candidate) => !isListedIn(request.without, candidate)) ?? candidates[0];
   if (node === undefined) throw new Error('no node that is left carries the manager (manager: true)');
-  const next = withNewManager(topology, node.nodeId);
-  await beginManagerAt(addressOf(node), next, security, env).catch((error: unknown) => {
-    throw new Error(`${node.name}: ${callFailure(error)}`);
+  const next = withNewManagerTable(topology, node.nodeId);
+  await bootstrapManagerAt(peerAddress(node), next, security, env).catch((error: unknown) => {
+    throw new Error(`${node.name}: ${grpcErrorMessage(error)}`);
   });
   return { node, topology: next };
 }
@@ -90,23 +95,23 @@ export async function recoverInNodes(
  * Throws if a manager still leads: a second one would split the cluster. It waits out an election, and also a leader that has lost its majority but
  * not stepped down yet, as happens right after the other machines died.
  */
-async function refuseLeadingManager(
+async function rejectIfPmHasLeader(
   addresses: readonly string[],
   security: Security,
   env: Env,
 ): Promise<void> {
-  const client = new AdminClient({ addresses, security, env, timeoutMs: ASK_MANAGER_MS });
-  let ledAtMs: number | undefined;
-  let leaderlessAtMs = env.monotonicMs();
+  const client = new AdminClient({ addresses, security, env, timeoutMs: PM_TIMEOUT_MS });
+  let leaderSinceMs: number | undefined;
+  let leaderlessSinceMs = env.monotonicMs();
   try {
-    while (env.monotonicMs() - leaderlessAtMs < LEADERLESS_MS) {
-      const leads = await hasLeader(client);
+    while (env.monotonicMs() - leaderlessSinceMs < LEADERLESS_MS) {
+      const leaderExists = await hasLeader(client);
       const nowMs = env.monotonicMs();
-      ledAtMs = leads ? (ledAtMs ?? nowMs) : undefined;
-      if (ledAtMs !== undefined) leaderlessAtMs = nowMs;
-      if (ledAtMs !== undefined && nowMs - ledAtMs >= GIVES_UP_MS)
+      leaderSinceMs = leaderExists ? (leaderSinceMs ?? nowMs) : undefined;
+      if (leaderSinceMs !== undefined) leaderlessSinceMs = nowMs;
+      if (leaderSinceMs !== undefined && nowMs - leaderSinceMs >= LEADER_STEP_DOWN_MS)
         throw new Error('the placement manager leads: nothing is to be recovered');
-      await pause(env, ASK_AGAIN_MS);
+      await pause(env, POLL_MS);
     }
   } finally {
     client.close();
@@ -119,71 +124,77 @@ async function hasLeader(client: AdminClient): Promise<boolean> {
   return cluster?.risks?.some(({ kind }) => kind === 'no-pm') === false;
 }
 
-interface Survey {
+interface CollectedTopology {
   /** The newest topology that any node has. */
   readonly topology: Topology;
   readonly reachable: readonly NodeInfo[];
 }
 
-async function askNodes(desired: RecoverRequest, security: Security, env: Env): Promise<Survey> {
-  const answers = new Map<string, Topology>();
+async function collectTopologies(
+  request: RecoverRequest,
+  security: Security,
+  env: Env,
+): Promise<CollectedTopology> {
+  const topologies = new Map<string, Topology>();
   const failures = new Map<string, string>();
-  const ask = async (address: string): Promise<void> => {
-    await topologyAt(address, security, env).then(
-      (topology) => answers.set(address, topology),
-      (error: unknown) => failures.set(address, callFailure(error)),
+  const queryNode = async (address: string): Promise<void> => {
+    await fetchTopology(address, security, env).then(
+      (topology) => topologies.set(address, topology),
+      (error: unknown) => failures.set(address, grpcErrorMessage(error)),
     );
   };
-  await Promise.all(desired.fromNodes.map(ask));
+  await Promise.all(request.fromNodes.map(queryNode));
   for (;;) {
-    if (answers.size === 0) {
-      const [[address, why] = ['', '']] = failures;
+    if (topologies.size === 0) {
+      const [[address, reason] = ['', '']] = failures;
       throw new Error(
-        `no node answers: ${address}: ${why} (expected a node's peer-port, 9421 for the first)`,
+        `no node answers: ${address}: ${reason} (expected a node's peer-port, 9421 for the first)`,
       );
     }
-    const newest = newestOf([...answers.values()]);
-    const others = [...answers.values()].find(({ clusterId }) => clusterId !== newest.clusterId);
-    if (others !== undefined)
-      throw new Error(`the nodes belong to two clusters, ${newest.clusterId} and ${others.clusterId}`);
-    const unheard = latestAtEachAddress(newest.nodes).filter((node) => !answers.has(addressOf(node)));
-    const next = unheard.filter((node) => !failures.has(addressOf(node)));
+    const newest = newestTopology([...topologies.values()]);
+    const foreign = [...topologies.values()].find(({ clusterId }) => clusterId !== newest.clusterId);
+    if (foreign !== undefined)
+      throw new Error(`the nodes belong to two clusters, ${newest.clusterId} and ${foreign.clusterId}`);
+    const unresponsive = latestAtEachAddress(newest.nodes).filter(
+      (node) => !topologies.has(peerAddress(node)),
+    );
+    const next = unresponsive.filter((node) => !failures.has(peerAddress(node)));
     if (next.length === 0) {
-      refuseMissing(unheard, failures, desired.without);
-      const reachable = latestAtEachAddress(newest.nodes).filter((node) => answers.has(addressOf(node)));
+      rejectIfNodesMissing(unresponsive, failures, request.without);
+      const reachable = latestAtEachAddress(newest.nodes).filter((node) => topologies.has(peerAddress(node)));
       return { topology: newest, reachable };
     }
-    await Promise.all(next.map((node) => ask(addressOf(node))));
+    await Promise.all(next.map((node) => queryNode(peerAddress(node))));
   }
 }
 
-function refuseMissing(
-  unheard: readonly NodeInfo[],
+function rejectIfNodesMissing(
+  unresponsive: readonly NodeInfo[],
   failures: ReadonlyMap<string, string>,
   without: readonly string[],
 ): void {
-  const missing = unheard.find((node) => !isNamedIn(without, node));
+  const missing = unresponsive.find((node) => !isListedIn(without, node));
   if (missing === undefined) return;
   const { nodeId, name } = missing;
-  const why = failures.get(addressOf(missing));
+  const reason = failures.get(peerAddress(missing));
   throw new Error(
-    `node ${nodeId} (${name}) at ${addressOf(missing)} doesn't answer (${why}) and may know of newer tables: ` +
+    `node ${nodeId} (${name}) at ${peerAddress(missing)} doesn't answer (${reason}) and may know of newer tables: ` +
       `start it, or give it up with --without ${name} if it is lost for good`,
   );
 }
 
-function isNamedIn(words: readonly string[], { nodeId, name }: NodeInfo): boolean {
-  return [name, `${nodeId}`, `id:${nodeId}`].some((word) => words.includes(word));
+function isListedIn(nodeRefs: readonly string[], { nodeId, name }: NodeInfo): boolean {
+  return [name, `${nodeId}`, `id:${nodeId}`].some((nodeRef) => nodeRefs.includes(nodeRef));
 }
 
-function addressOf({ host, peerPort }: NodeInfo): string {
+function peerAddress({ host, peerPort }: NodeInfo): string {
   return hostPort(host, peerPort);
 }
 
 /** Writes the cluster record last: without it the other records don't count, and a second attempt writes them again. */
 export async function writeMetadata(store: MetadataStore, state: State): Promise<void> {
-  const there = await store.list(METADATA_PREFIX);
-  const before = decodeState(there.records);
+  const existing = await store.list(METADATA_PREFIX);
+  const before = decodeState(existing.records);
   if (before?.cluster.move !== undefined)
     throw new Error('talus pm move has used this store: name an empty data-dir, or another prefix in etcd');
   if (before !== undefined && before.nodes.length + before.tables.length > 0) {
@@ -192,10 +203,10 @@ export async function writeMetadata(store: MetadataStore, state: State): Promise
       `there is metadata of cluster ${clusterId} already, with ${before.nodes.length} nodes: start PM with it`,
     );
   }
-  const [cluster, ...rest] = stateWrites(state);
+  const [cluster, ...otherWrites] = encodeState(state);
   invariant(cluster?.key === CLUSTER_KEY, 'the record that makes the others count is not written last');
-  for (const record of rest) await store.txn([], [record]);
-  const revision = there.records.find(({ key }) => key === CLUSTER_KEY)?.revision ?? 0;
+  for (const record of otherWrites) await store.txn([], [record]);
+  const revision = existing.records.find(({ key }) => key === CLUSTER_KEY)?.revision ?? 0;
   const result = await store.txn([{ key: CLUSTER_KEY, revision }], [cluster]);
   if (result.kind === 'conflict')
     throw new Error('a PM has just written metadata here: stop it, and try again');

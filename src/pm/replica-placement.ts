@@ -19,15 +19,15 @@ import { invariant } from '../util/assert.js';
 import { balanceLeaders, type GroupLeadership } from './leader-balance-plan.js';
 
 /** Stands for the id of the new table, which has none yet. */
-const NEW_TABLE = -1;
+const NEW_TABLE_ID = -1;
 
 /** The machine that a node runs on. */
-export interface Place {
+export interface MachineLocation {
   /** Undefined: the node names none, and counts as alone on its machine. */
   readonly machine?: string;
 }
 
-export interface PlacementNode extends Place {
+export interface PlacementNode extends MachineLocation {
   readonly nodeId: number;
   readonly host: string;
   readonly zone: string;
@@ -40,7 +40,7 @@ export interface PlacementRequest {
   readonly slots: number;
   readonly replicas: number;
   /** Leaderships of other tables: new leaders are spread with them in mind, so that none has to move right afterwards. */
-  readonly led?: readonly GroupLeadership[];
+  readonly existingLeaders?: readonly GroupLeadership[];
 }
 
 export interface Candidate extends PlacementNode {
@@ -51,7 +51,7 @@ export interface Candidate extends PlacementNode {
 }
 
 /** The nodes as candidates, sorted by id: the order breaks ties. */
-export function candidatesOf(nodes: readonly PlacementNode[]): readonly Candidate[] {
+export function toCandidates(nodes: readonly PlacementNode[]): readonly Candidate[] {
   return [...nodes]
     .sort((a, b) => a.nodeId - b.nodeId)
     .map((node) => ({ ...node, load: node.replicas, setsShared: new Map() }));
@@ -59,24 +59,27 @@ export function candidatesOf(nodes: readonly PlacementNode[]): readonly Candidat
 
 /** The initial voters of each slot, in the order in which they campaign. */
 export function planPlacement(request: PlacementRequest): readonly (readonly number[])[] {
-  const places = placesOf(request.nodes);
-  invariant(request.replicas <= places, 'more replicas than machines', {
+  const machineCount = countMachines(request.nodes);
+  invariant(request.replicas <= machineCount, 'more replicas than machines', {
     replicas: request.replicas,
-    places,
+    places: machineCount,
   });
-  const candidates = candidatesOf(request.nodes);
+  const candidates = toCandidates(request.nodes);
   const sets: (readonly number[])[] = [];
-  for (let slot = 0; slot < request.slots; slot++) sets.push(pickSet(candidates, request.replicas));
-  return inCampaignOrder(sets, request.led ?? []);
+  for (let slot = 0; slot < request.slots; slot++) sets.push(pickReplicaSet(candidates, request.replicas));
+  return inCampaignOrder(sets, request.existingLeaders ?? []);
 }
 
 /** How many copies of a slot these nodes can hold on different machines. */
-export function placesOf(nodes: readonly Place[]): number {
+export function countMachines(nodes: readonly MachineLocation[]): number {
   const machines = nodes.flatMap(({ machine }) => (machine === undefined ? [] : [machine]));
   return nodes.length - machines.length + new Set(machines).size;
 }
 
-export function isOnMachineOf(candidate: Place, members: readonly Place[]): boolean {
+export function sharesMachineWithAny(
+  candidate: MachineLocation,
+  members: readonly MachineLocation[],
+): boolean {
   return candidate.machine !== undefined && members.some(({ machine }) => machine === candidate.machine);
 }
 
@@ -89,13 +92,13 @@ export function replicasByNode(groups: readonly GroupInfo[]): ReadonlyMap<number
   return counts;
 }
 
-function pickSet(candidates: readonly Candidate[], size: number): readonly number[] {
+function pickReplicaSet(candidates: readonly Candidate[], size: number): readonly number[] {
   const members: Candidate[] = [];
   while (members.length < size) {
-    const rest = candidates.filter(
-      (candidate) => !members.includes(candidate) && !isOnMachineOf(candidate, members),
+    const remaining = candidates.filter(
+      (candidate) => !members.includes(candidate) && !sharesMachineWithAny(candidate, members),
     );
-    members.push(rest.reduce((best, other) => (isBetter(other, best, members) ? other : best)));
+    members.push(remaining.reduce((best, other) => (isBetterCandidate(other, best, members) ? other : best)));
   }
   for (const member of members) {
     member.load += 1;
@@ -108,18 +111,22 @@ function pickSet(candidates: readonly Candidate[], size: number): readonly numbe
 }
 
 /** Whether `one` goes better with the members than `other`. Candidates come in order of id, so a tie keeps the smaller one. */
-export function isBetter(one: Candidate, other: Candidate, members: readonly Candidate[]): boolean {
+export function isBetterCandidate(
+  candidate: Candidate,
+  other: Candidate,
+  members: readonly Candidate[],
+): boolean {
   let [machines, zones, hosts] = [0, 0, 0];
   for (const member of members) {
-    machines += Number(sharesMachine(one, member)) - Number(sharesMachine(other, member));
-    zones += Number(member.zone === one.zone) - Number(member.zone === other.zone);
-    hosts += Number(member.host === one.host) - Number(member.host === other.host);
+    machines += Number(sharesMachine(candidate, member)) - Number(sharesMachine(other, member));
+    zones += Number(member.zone === candidate.zone) - Number(member.zone === other.zone);
+    hosts += Number(member.host === candidate.host) - Number(member.host === other.host);
   }
   if (machines !== 0) return machines < 0;
   if (zones !== 0) return zones < 0;
   if (hosts !== 0) return hosts < 0;
-  if (one.load !== other.load) return one.load < other.load;
-  return setsSharedWith(one, members) < setsSharedWith(other, members);
+  if (candidate.load !== other.load) return candidate.load < other.load;
+  return setsSharedWith(candidate, members) < setsSharedWith(other, members);
 }
 
 function sharesMachine(candidate: Candidate, member: Candidate): boolean {
@@ -133,23 +140,23 @@ function setsSharedWith(candidate: Candidate, members: readonly Candidate[]): nu
 /** Orders each set. The first members, which will lead, are spread by leader-balance-plan.ts; each later rank goes to the node that has had it least often. */
 function inCampaignOrder(
   sets: readonly (readonly number[])[],
-  led: readonly GroupLeadership[],
+  existingLeaders: readonly GroupLeadership[],
 ): readonly (readonly number[])[] {
-  const numberOf = (slot: number): number => -1 - slot;
-  const own = sets.map((set, slot) => ({
-    ...{ groupId: numberOf(slot), tableId: NEW_TABLE },
+  const placeholderGroupId = (slot: number): number => -1 - slot;
+  const newGroups = sets.map((set, slot) => ({
+    ...{ groupId: placeholderGroupId(slot), tableId: NEW_TABLE_ID },
     ...{ leaderNodeId: set[slot % set.length]!, targetNodeIds: set },
   }));
-  const firsts = balanceLeaders([...led, ...own]);
-  const placed = new Map<string, number>();
-  const timesAt = (rank: number, nodeId: number): number => placed.get(`${rank} ${nodeId}`) ?? 0;
+  const firstLeaders = balanceLeaders([...existingLeaders, ...newGroups]);
+  const rankCounts = new Map<string, number>();
+  const timesAt = (rank: number, nodeId: number): number => rankCounts.get(`${rank} ${nodeId}`) ?? 0;
   return sets.map((set, slot) => {
-    const order = [firsts.get(numberOf(slot)) ?? set[slot % set.length]!];
+    const order = [firstLeaders.get(placeholderGroupId(slot)) ?? set[slot % set.length]!];
     while (order.length < set.length) {
       const rank = order.length;
-      const rest = set.filter((nodeId) => !order.includes(nodeId));
-      const next = rest.reduce((a, b) => (timesAt(rank, b) < timesAt(rank, a) ? b : a));
-      placed.set(`${rank} ${next}`, timesAt(rank, next) + 1);
+      const remaining = set.filter((nodeId) => !order.includes(nodeId));
+      const next = remaining.reduce((a, b) => (timesAt(rank, b) < timesAt(rank, a) ? b : a));
+      rankCounts.set(`${rank} ${next}`, timesAt(rank, next) + 1);
       order.push(next);
     }
     return order;

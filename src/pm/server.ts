@@ -14,28 +14,28 @@ import { MESSAGE_BYTES_MAX } from '../rpc/grpc/grpc-client.js';
 import { type GrpcListener, listenGrpc } from '../rpc/grpc/grpc-listener.js';
 import { loadProto, serviceDefinition } from '../rpc/grpc/proto.js';
 import { type OpsHttp, type OpsHttpOptions, startOpsHttp } from '../rpc/http/ops-http.js';
-import type { ShownCertificate } from '../rpc/http/same-port-tls.js';
+import type { ServerCertificate } from '../rpc/http/same-port-tls.js';
 import { managerAddresses, reachableHost } from '../rpc/placement/manager-addresses.js';
 import { loadPlacementProto } from '../rpc/placement/placement-wire.js';
 import { hostPort, isLoopback, type Security } from '../rpc/security/credentials.js';
 import { type ExchangeHandler, exchangeAddresses, serveAddresses } from '../rpc/services/address-service.js';
-import type { tellPmAddress } from '../rpc/services/topology-service.js';
+import type { announcePmAddress } from '../rpc/services/topology-service.js';
 import type { Env } from '../runtime/env.js';
 import { hashPassword, verifyPassword } from '../util/password.js';
 import type { PmConfig } from './config.js';
 import { verifyHandler } from './consistency/verify-call.js';
-import { type BoardSite, boardSite } from './dashboard/setup.js';
-import { askForLeader, LeaderSearch } from './health/leader-search.js';
+import { createDashboardSite, type DashboardSite } from './dashboard/setup.js';
+import { LeaderSearch, queryPmLeader } from './health/leader-search.js';
 import { Leadership } from './leadership.js';
 import { Manager, type ManagerOptions } from './manager.js';
-import { type HomeService, homeHandlers, settingsOf } from './migration/service.js';
+import { comparableSettings, type MigrationServiceDeps, migrationHandlers } from './migration/service.js';
 import type { ClusterRecord } from './model.js';
 import { adminHandlers } from './services/admin.js';
-import { Calls } from './services/call-dispatcher.js';
-import { type Health, healthOf } from './services/health.js';
-import { type JoinFiles, type JoinOptions, Joins } from './services/joins.js';
+import { CallDispatcher } from './services/call-dispatcher.js';
+import { createHealth, type Health } from './services/health.js';
+import { type JoinFiles, JoinHandler, type JoinOptions } from './services/joins.js';
 import { type PlacementOptions, placementHandlers } from './services/placement.js';
-import type { GrowthLimits } from './slots/auto-split.js';
+import type { AutoSplitLimits } from './slots/auto-split.js';
 import type { MetadataStore } from './store.js';
 
 /** The server's settings: from the configuration of a PM process, or of a node that carries the manager. */
@@ -51,19 +51,19 @@ export type ServerSettings = Pick<
   | keyof JoinFiles
 >;
 
-export interface PmParts {
+export interface PmDeps {
   readonly store: MetadataStore;
   readonly env: Env;
   readonly security: Security;
-  readonly founding?: ManagerOptions['founding'];
+  readonly initialState?: ManagerOptions['initialState'];
   readonly isReachable?: ManagerOptions['isReachable'];
   /** The cluster of the node that carries this PM; empty before it has registered. */
   readonly clusterId?: () => string;
   /** The certificate that the HTTP port shows. Absent: the process's own for gRPC, if it has one. */
-  readonly httpCertificate?: (() => ShownCertificate) | undefined;
-  readonly pmProcess?: HomeService['pmProcess'];
+  readonly httpCertificate?: (() => ServerCertificate) | undefined;
+  readonly pmProcess?: MigrationServiceDeps['pmProcess'];
   /** Sends PM's address to a node that has no session here. Absent: no node gets it. */
-  readonly sendAddress?: typeof tellPmAddress;
+  readonly sendAddress?: typeof announcePmAddress;
   /** The address service of the node that carries this PM. */
   readonly exchangeAddresses?: ExchangeHandler;
 }
@@ -81,7 +81,7 @@ export interface Pm {
 const PLACEMENT_SERVICE = 'talus.placement.v1.PlacementService';
 const STOP_TIMEOUT_MS = 2000;
 /** Shorter than a new node's timeout for its registration, which waits for this answer. */
-const ASK_PM_TIMEOUT_MS = 1500;
+const QUERY_PM_TIMEOUT_MS = 1500;
 const SERVER_OPTIONS = {
   'grpc.max_receive_message_length': MESSAGE_BYTES_MAX,
   'grpc.max_send_message_length': MESSAGE_BYTES_MAX,
@@ -90,25 +90,32 @@ const SERVER_OPTIONS = {
 };
 
 /** Rejects with a one-line Error when a port can't be opened; the caller must then close the store. Otherwise `Pm.close` closes it. */
-export async function startPmServer(config: ServerSettings, parts: PmParts): Promise<Pm> {
-  const { security } = parts;
+export async function startPmServer(config: ServerSettings, deps: PmDeps): Promise<Pm> {
+  const { security } = deps;
   const server = new Server(SERVER_OPTIONS);
   // A second server on the same port, for new machines that have no certificate yet (services/joins.ts).
-  const uncertified = config.tlsCaKeyFile === undefined ? undefined : new Server();
+  const joinServer = config.tlsCaKeyFile === undefined ? undefined : new Server();
   const { host } = config;
-  const what = 'the gRPC port of PM';
-  const listener = await listenGrpc(server, { host, port: config.port, security, uncertified, what });
+  const portName = 'the gRPC port of PM';
+  const listener = await listenGrpc(server, {
+    host,
+    port: config.port,
+    security,
+    uncertified: joinServer,
+    portName,
+  });
   const { port } = listener;
   const address = config.advertise ?? hostPort(reachableHost(host), port);
-  const { manager, leadership } = joinManager(config, parts, address);
-  const health = healthOf(manager, leadership);
-  const { calls, site } = addServices({ server, uncertified }, config, parts, manager, leadership);
-  if (parts.exchangeAddresses) serveAddresses(server, security, parts.exchangeAddresses);
+  const { manager, leadership } = createManagerAndLeadership(config, deps, address);
+  const health = createHealth(manager, leadership);
+  const { calls, site } = addServices({ server, joinServer }, config, deps, manager, leadership);
+  if (deps.exchangeAddresses) serveAddresses(server, security, deps.exchangeAddresses);
   const httpPort = config.httpPort ?? (config.port === 0 ? 0 : port + 1);
-  const more: OpsHttpOptions['more'] = (request, response) => site.http.take(request, response);
-  const shown = (): ShownCertificate | undefined => parts.httpCertificate?.() ?? security.tls;
-  const certificate = shown() && (() => shown()!);
-  const http = await startOpsHttp({ host, port: httpPort, ...health, more, certificate }).catch(
+  const handleExtra: OpsHttpOptions['handleExtra'] = (request, response) =>
+    site.http.tryHandle(request, response);
+  const currentCertificate = (): ServerCertificate | undefined => deps.httpCertificate?.() ?? security.tls;
+  const certificate = currentCertificate() && (() => currentCertificate()!);
+  const http = await startOpsHttp({ host, port: httpPort, ...health, handleExtra, certificate }).catch(
     async (error: unknown) => {
       await listener.close();
       manager.close();
@@ -117,8 +124,8 @@ export async function startPmServer(config: ServerSettings, parts: PmParts): Pro
     },
   );
   site.httpPort = http.port;
-  const ask = (other: string) => askForLeader(other, security, parts.env);
-  const search = new LeaderSearch({ env: parts.env, leadership, catalog: manager.catalog, ask });
+  const queryLeader = (other: string) => queryPmLeader(other, security, deps.env);
+  const search = new LeaderSearch({ env: deps.env, leadership, catalog: manager.catalog, queryLeader });
   return {
     manager,
     leadership,
@@ -126,25 +133,25 @@ export async function startPmServer(config: ServerSettings, parts: PmParts): Pro
     httpPort: http.port,
     close: () => {
       search.close();
-      return stop({ server, listener }, http, health, calls, { manager, leadership, parts });
+      return stop({ server, listener }, http, health, calls, { manager, leadership, deps });
     },
   };
 }
 
-function joinManager(
+function createManagerAndLeadership(
   config: ServerSettings,
-  { store, env, security, sendAddress, founding, isReachable }: PmParts,
+  { store, env, security, sendAddress, initialState, isReachable }: PmDeps,
   address: string,
 ): { readonly manager: Manager; readonly leadership: Leadership } {
   // Manager and leadership need each other, but only once both exist: the store never calls back at once.
-  const joined: { leadership?: Leadership } = {};
+  const refs: { leadership?: Leadership } = {};
   const manager = new Manager({
     store,
     env,
     hashPassword,
     verifyPassword,
-    fence: () => joined.leadership?.fence(),
-    ...{ founding, isReachable },
+    fence: () => refs.leadership?.fence(),
+    ...{ initialState, isReachable },
     bootstrapNodes: config.bootstrapNodes,
     defaultTable: {
       slots: config.defaultTableSlots,
@@ -153,11 +160,11 @@ function joinManager(
     },
     balanceLeaders: config.balanceLeaders,
     replaceAfterMs: config.replaceAfterSeconds * 1000,
-    growth: growthLimits(config),
-    trouble: () => joined.leadership?.trouble,
-    otherLeader: () => joined.leadership?.otherLeader,
-    leadingAddress: () => joined.leadership?.leadingAddress,
-    askPm: (address) => clusterAt(address, security, env),
+    autoSplitLimits: toAutoSplitLimits(config),
+    unavailableReason: () => refs.leadership?.unavailableReason,
+    otherLeader: () => refs.leadership?.otherLeader,
+    leadingAddress: () => refs.leadership?.leadingAddress,
+    queryPm: (address) => fetchCluster(address, security, env),
     ...(sendAddress && {
       sendAddress: ({ host, peerPort }: NodeInfo, { clusterId, epoch }: ClusterRecord) =>
         sendAddress(hostPort(host, peerPort), { address, clusterId, epoch }, security, env),
@@ -168,29 +175,29 @@ function joinManager(
     store,
     env,
     address,
-    begin: () => manager.begin(),
+    initialize: () => manager.initialize(),
     onChange: () => {
       const other = leadership.otherLeader;
-      if (other !== undefined) manager.nodeRegistry.endAll(`the PM at ${other} leads`);
+      if (other !== undefined) manager.nodeRegistry.endAllSessions(`the PM at ${other} leads`);
     },
   });
-  joined.leadership = leadership;
+  refs.leadership = leadership;
   return { manager, leadership };
 }
 
-export function growthLimits(config: ServerSettings): GrowthLimits {
+export function toAutoSplitLimits(config: ServerSettings): AutoSplitLimits {
   // Splitting a busy slot helps only where its halves get different leaders.
-  const isSpread = config.balanceLeaders && config.preferredLeader === undefined;
+  const balancesLeaders = config.balanceLeaders && config.preferredLeader === undefined;
   return {
     bytes: config.splitBytes,
     ops: config.splitOps,
-    busy: isSpread ? config.splitBusy / 100 : 0,
+    busy: balancesLeaders ? config.splitBusy / 100 : 0,
     slots: config.splitSlotsMax,
   };
 }
 
-async function clusterAt(address: string, security: Security, env: Env): Promise<AdminCluster> {
-  const client = new AdminClient({ addresses: [address], security, env, timeoutMs: ASK_PM_TIMEOUT_MS });
+async function fetchCluster(address: string, security: Security, env: Env): Promise<AdminCluster> {
+  const client = new AdminClient({ addresses: [address], security, env, timeoutMs: QUERY_PM_TIMEOUT_MS });
   try {
     return await client.getCluster();
   } finally {
@@ -199,25 +206,25 @@ async function clusterAt(address: string, security: Security, env: Env): Promise
 }
 
 function addServices(
-  { server, uncertified }: { readonly server: Server; readonly uncertified: Server | undefined },
+  { server, joinServer }: { readonly server: Server; readonly joinServer: Server | undefined },
   config: ServerSettings,
-  { env, security, pmProcess, clusterId = () => manager.state().cluster.clusterId }: PmParts,
+  { env, security, pmProcess, clusterId = () => manager.state().cluster.clusterId }: PmDeps,
   manager: Manager,
   leadership: Leadership,
-): { readonly calls: readonly Calls[]; readonly site: BoardSite } {
+): { readonly calls: readonly CallDispatcher[]; readonly site: DashboardSite } {
   const [adminProto, placementProto] = [loadAdminProto(), loadPlacementProto()];
   const otherLeader = (): string | undefined => leadership.otherLeader;
   const service = serviceDefinition(adminProto, ADMIN_SERVICE);
   const tokenRequired = config.adminTokenRequired || !isLoopback(config.host);
-  const admin = new Calls({ service, security, env, tokenRequired, otherLeader });
-  const site = boardSite({
+  const admin = new CallDispatcher({ service, security, env, tokenRequired, otherLeader });
+  const site = createDashboardSite({
     ...{ config, env, security, manager, leadership, service, tokenRequired, calls: admin },
     handlers: adminHandlers(manager, admin),
   });
   const Verify = verifyHandler({ env, security, manager, service, calls: admin, otherLeader });
   server.addService(service, { ...site.handlers, Verify });
   const placementDefinition = serviceDefinition(placementProto, PLACEMENT_SERVICE);
-  const placement = new Calls({
+  const placement = new CallDispatcher({
     service: placementDefinition,
     security,
     env,
@@ -226,7 +233,7 @@ function addServices(
   });
   const onActivity: PlacementOptions['onActivity'] = (nodeId, activity) => {
     manager.nodeRegistry.noteLoads(nodeId, activity);
-    site.board.noteActivity(nodeId, activity);
+    site.dashboard.recordActivity(nodeId, activity);
   };
   const identify = (address: string) => exchangeAddresses(address, { security, env });
   const sessions = placementHandlers({
@@ -238,26 +245,41 @@ function addServices(
     identify,
   });
   server.addService(placementDefinition, sessions);
-  const moves = new Calls({ service: moveService(), security, env, tokenRequired: true, otherLeader });
+  const migrationCalls = new CallDispatcher({
+    service: moveService(),
+    security,
+    env,
+    tokenRequired: true,
+    otherLeader,
+  });
   server.addService(
     moveService(),
-    homeHandlers({ home: manager.home, calls: moves, settings: settingsOf(config), pmProcess }),
+    migrationHandlers({
+      migration: manager.migration,
+      calls: migrationCalls,
+      settings: comparableSettings(config),
+      pmProcess,
+    }),
   );
   const serving = { '': 'SERVING', [ADMIN_SERVICE]: 'SERVING', [PLACEMENT_SERVICE]: 'SERVING' } as const;
   new HealthImplementation(serving).addToServer(server);
-  const described = { ...adminProto, ...placementProto, ...loadProto('grpc/health/v1/health.proto') };
-  new ReflectionService(described).addToServer(server);
-  if (uncertified === undefined) return { calls: [admin, placement, moves], site };
-  const joins = new Joins({ ...{ security, env, otherLeader }, files: config, ...namesAndManagers(manager) });
-  joins.serveOn(server, uncertified);
-  return { calls: [admin, placement, moves, joins.calls], site };
+  const reflectedProtos = { ...adminProto, ...placementProto, ...loadProto('grpc/health/v1/health.proto') };
+  new ReflectionService(reflectedProtos).addToServer(server);
+  if (joinServer === undefined) return { calls: [admin, placement, migrationCalls], site };
+  const joins = new JoinHandler({
+    ...{ security, env, otherLeader },
+    files: config,
+    ...joinCallbacks(manager),
+  });
+  joins.serveOn(server, joinServer);
+  return { calls: [admin, placement, migrationCalls, joins.calls], site };
 }
 
-function namesAndManagers(manager: Manager): Pick<JoinOptions, 'members' | 'managers'> {
+function joinCallbacks(manager: Manager): Pick<JoinOptions, 'members' | 'managers'> {
   return {
     members: () => ({
       nodes: manager.state().nodes,
-      isLivenessKnown: !manager.isSettling && manager.risks().every(({ kind }) => kind !== 'no-pm'),
+      isLivenessKnown: !manager.isAwaitingReports && manager.risks().every(({ kind }) => kind !== 'no-pm'),
       isAlive: (nodeId) => manager.nodeRegistry.isAlive(nodeId),
     }),
     managers: () => managerAddresses(manager.state().nodes),
@@ -268,23 +290,23 @@ async function stop(
   { server, listener }: { readonly server: Server; readonly listener: GrpcListener },
   http: OpsHttp,
   health: Health,
-  calls: readonly Calls[],
-  { manager, leadership, parts }: { manager: Manager; leadership: Leadership; parts: PmParts },
+  calls: readonly CallDispatcher[],
+  { manager, leadership, deps }: { manager: Manager; leadership: Leadership; deps: PmDeps },
 ): Promise<void> {
   health.drain();
   await leadership
     .resign()
-    .catch((error: unknown) => parts.env.log.warn('could not resign', { why: String(error) }));
+    .catch((error: unknown) => deps.env.log.warn('could not resign', { why: String(error) }));
   manager.close();
-  await shutDown(server, parts.env);
+  await stopGrpcServer(server, deps.env);
   await listener.close();
   for (const channel of calls) channel.close();
   await http.close();
-  await parts.store.close();
+  await deps.store.close();
 }
 
 /** Lets running calls end, and aborts those that take longer than `STOP_TIMEOUT_MS`. */
-function shutDown(server: Server, env: Env): Promise<void> {
+function stopGrpcServer(server: Server, env: Env): Promise<void> {
   return new Promise((resolve) => {
     const timer = env.after(STOP_TIMEOUT_MS, () => server.forceShutdown());
     server.tryShutdown(() => {
@@ -294,10 +316,10 @@ function shutDown(server: Server, env: Env): Promise<void> {
   });
 }
 
-function portError(where: string, error: unknown): Error {
+function portError(address: string, error: unknown): Error {
   const message = error instanceof Error ? error.message : String(error);
-  const why = message.includes('EADDRINUSE')
+  const reason = message.includes('EADDRINUSE')
     ? 'is in use by another process'
     : `cannot be listened on: ${message}`;
-  return new Error(`${where} ${why}`);
+  return new Error(`${address} ${reason}`);
 }

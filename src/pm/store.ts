@@ -56,7 +56,7 @@ export interface CampaignHandlers {
   /** This PM leads until `onLost`; every write must carry `fence`. */
   onElected(fence: StoreCompare): void;
   /** This PM may lead no more. The campaign goes on by itself. */
-  onLost(why: string): void;
+  onLost(reason: string): void;
   /** Called when the leader changes. `candidate` is the value that it campaigned with, and may be this PM's. Undefined: no PM leads. */
   onLeader(candidate: string | undefined): void;
 }
@@ -68,7 +68,7 @@ export interface Campaign {
 
 export interface MetadataStore {
   /** Why the store can't be used now, as a text for operators. Undefined if no fault is known. */
-  readonly trouble: string | undefined;
+  readonly unavailableReason: string | undefined;
   get(key: string): Promise<StoreRecord | undefined>;
   list(prefix: string): Promise<StoreView>;
   txn(compares: readonly StoreCompare[], writes: readonly StoreWrite[]): Promise<TxnResult>;
@@ -89,7 +89,7 @@ export class StoreError extends Error {
   constructor(
     message: string,
     /** True if the store refused the write with a reason. Retrying won't help; only an earlier attempt whose answer was lost may have happened. */
-    readonly isRefusal = false,
+    readonly isRejection = false,
   ) {
     super(message);
   }

@@ -2,7 +2,7 @@
  * The changes that make a table or a numbered database, give its slots more replicas or fewer, and drop it. Pure.
  */
 
-import { DATABASES_MAX, tableOfNumber } from '../cluster/databases.js';
+import { DATABASES_MAX, findDatabaseTable } from '../cluster/databases.js';
 import { desiredMembers, desiredNodeIds, hasMember, INCARNATION_MAX } from '../cluster/group-members.js';
 import {
   DEFAULT_TABLE_ID,
@@ -15,20 +15,25 @@ import { invariant } from '../util/assert.js';
 import { PmError } from './errors.js';
 import type { GroupLeadership } from './leader-balance-plan.js';
 import {
+  acceptsReplicas,
+  allGroups,
   type Change,
   DEFAULT_TABLE_NAME,
   DROPPED_TABLES_MAX,
-  groupsOf,
+  findTable,
   type State,
-  tableNamed,
-  takesCopies,
 } from './model.js';
-import { placesOf, planPlacement, replicasByNode } from './replica-placement.js';
-import { type CopiesView, refuseWithoutMajority } from './replicas/quorum.js';
-import { copiesFor, homesFor, wantedCopies, withCopies } from './replicas/replica-count.js';
+import { countMachines, planPlacement, replicasByNode } from './replica-placement.js';
+import { type ReplicasView, rejectIfQuorumLost } from './replicas/quorum.js';
+import {
+  feasibleReplicaCount,
+  placementCandidates,
+  replicaCountFields,
+  targetReplicaCount,
+} from './replicas/replica-count.js';
 import { planResize } from './replicas/resize.js';
-import { refuseOlderNodes } from './slots/split-merge-progress.js';
-import { type NewTable, refuseManagerTable } from './validate.js';
+import { requireSplitSupport } from './slots/split-merge-progress.js';
+import { type NewTable, rejectIfManagerTable } from './validate.js';
 
 export interface TableDefaults {
   readonly slots: number;
@@ -42,7 +47,7 @@ export interface TableWithPasswordHash extends Omit<NewTable, 'password'> {
 }
 
 /** What nodes have reported. */
-export interface NodeRegistryView extends CopiesView {
+export interface NodeRegistryView extends ReplicasView {
   /** Undefined while the group has no leader. */
   votersOf(groupId: number): readonly GroupMember[] | undefined;
 }
@@ -58,62 +63,69 @@ export interface PlacementView {
   readonly preferred: ReadonlySet<number>;
 }
 
-export function creationOf(
+export function planCreateTable(
   state: State,
   desired: TableWithPasswordHash,
   nodeRegistry: PlacementView,
 ): Change {
-  refuseExisting(state, desired);
+  rejectIfTableExists(state, desired);
   if (desired.name !== DEFAULT_TABLE_NAME && state.users.some(({ name }) => name === desired.name)) {
-    const why = `${desired.name} is the name of a user (ACL): a table's name is that of its owner`;
-    throw new PmError('ALREADY_EXISTS', why);
+    const reason = `${desired.name} is the name of a user (ACL): a table's name is that of its owner`;
+    throw new PmError('ALREADY_EXISTS', reason);
   }
   const { replicas: wanted = REPLICAS_DEFAULT } = desired;
-  const { nodes, copies } = homesFor(wanted, state, nodeRegistry);
-  if (copies < 1) throw new PmError('FAILED_PRECONDITION', 'no node is alive to hold a table');
-  if (desired.by === 'range') refuseOlderNodes(state);
+  const { nodes, replicaCount } = placementCandidates(wanted, state, nodeRegistry);
+  if (replicaCount < 1) throw new PmError('FAILED_PRECONDITION', 'no node is alive to hold a table');
+  if (desired.by === 'range') requireSplitSupport(state);
   const slots = desired.by === 'range' ? 1 : (desired.slots ?? SLOTS_DEFAULT);
   const isDefault = desired.name === DEFAULT_TABLE_NAME;
-  const tableId = isDefault ? DEFAULT_TABLE_ID : freshTableId(state);
+  const tableId = isDefault ? DEFAULT_TABLE_ID : nextUserTableId(state);
   const { name, mode, by, passwordHash } = desired;
-  const more = { ...(by && { by }), ...(passwordHash !== undefined && { passwordHash }) };
-  const table = { tableId, name, slots, mode, ...withCopies(wanted, copies), ...more };
-  return creationOn(state, table, nodes, nodeRegistry);
+  const optionalFields = { ...(by && { by }), ...(passwordHash !== undefined && { passwordHash }) };
+  const table = {
+    tableId,
+    name,
+    slots,
+    mode,
+    ...replicaCountFields(wanted, replicaCount),
+    ...optionalFields,
+  };
+  return planTableOnNodes(state, table, nodes, nodeRegistry);
 }
 
-export function refuseExisting(state: State, { name, mode }: Pick<NewTable, 'name' | 'mode'>): void {
-  const table = tableNamed(state, name);
+export function rejectIfTableExists(state: State, { name, mode }: Pick<NewTable, 'name' | 'mode'>): void {
+  const table = findTable(state, name);
   if (!table) return;
-  const fixed = table.mode === mode ? '' : `, in ${table.mode} mode: a table keeps its mode for life`;
-  throw new PmError('ALREADY_EXISTS', `there is a table ${JSON.stringify(name)} already${fixed}`);
+  const modeHint = table.mode === mode ? '' : `, in ${table.mode} mode: a table keeps its mode for life`;
+  throw new PmError('ALREADY_EXISTS', `there is a table ${JSON.stringify(name)} already${modeHint}`);
 }
 
 /** Ids below `DATABASES_MAX` belong to numbered databases. */
-export function freshTableId({ cluster }: State): number {
+export function nextUserTableId({ cluster }: State): number {
   return Math.max(cluster.nextTableId, DATABASES_MAX);
 }
 
 /** The change that makes this table, with its groups placed on these nodes. */
-export function creationOn(
+export function planTableOnNodes(
   state: State,
   table: Omit<TableInfo, 'groups'>,
   nodes: readonly NodeInfo[],
   view: PlacementView,
 ): Change {
-  const held = replicasByNode(state.tables.flatMap(({ groups }) => groups));
+  const replicaCounts = replicasByNode(state.tables.flatMap(({ groups }) => groups));
   const sets = planPlacement({
-    nodes: nodes.map((node) => ({ ...node, replicas: held.get(node.nodeId) ?? 0 })),
+    nodes: nodes.map((node) => ({ ...node, replicas: replicaCounts.get(node.nodeId) ?? 0 })),
     slots: table.slots,
     replicas: table.replicas,
-    led: leadershipsOf(state, view),
+    existingLeaders: currentLeaderships(state, view),
   });
   // The first initial voter campaigns first.
   const rank = (nodeId: number): number => (!view.isAlive(nodeId) ? 2 : view.preferred.has(nodeId) ? 0 : 1);
   const firstGroupId = state.cluster.nextGroupId;
-  const isFresh = groupsOf(state).every(({ groupId }) => groupId < firstGroupId);
+  const isFresh = allGroups(state).every(({ groupId }) => groupId < firstGroupId);
   invariant(isFresh, "a group's id is to be given twice", { firstGroupId });
   const groups = sets.map((set, slot): GroupInfo => {
-    const birthNodeIds = [...set].sort((one, other) => rank(one) - rank(other));
+    const birthNodeIds = [...set].sort((a, b) => rank(a) - rank(b));
     return { groupId: firstGroupId + slot, birthNodeIds };
   });
   const nextTableId = table.tableId < DATABASES_MAX ? state.cluster.nextTableId : table.tableId + 1;
@@ -124,7 +136,7 @@ export function creationOn(
 }
 
 /** The present leaders, each as its group's only choice: none moves for a new table. */
-function leadershipsOf(state: State, view: PlacementView): readonly GroupLeadership[] {
+function currentLeaderships(state: State, view: PlacementView): readonly GroupLeadership[] {
   return state.tables.flatMap(({ tableId, groups }) =>
     groups.flatMap(({ groupId }) => {
       const leaderNodeId = view.leaderOf(groupId)?.nodeId;
@@ -140,39 +152,39 @@ function leadershipsOf(state: State, view: PlacementView): readonly GroupLeaders
  * already, whether or not their copies exist yet.
  * Members that stay keep their incarnation. A node that is added is always a new member, also where it held the group before.
  */
-export function resizeOf(
+export function planSetReplicas(
   state: State,
   name: string,
   wanted: number,
   nodeRegistry: NodeRegistryView,
 ): Change | undefined {
-  const table = tableNamed(state, name);
+  const table = findTable(state, name);
   if (!table) throw new PmError('NOT_FOUND', `there is no table ${JSON.stringify(name)}`);
-  const nodes = state.nodes.map((node) => ({ ...node, alive: takesCopies(node, nodeRegistry) }));
-  const machines = placesOf(nodes.filter(({ alive }) => alive));
+  const nodes = state.nodes.map((node) => ({ ...node, alive: acceptsReplicas(node, nodeRegistry) }));
+  const machines = countMachines(nodes.filter(({ alive }) => alive));
   // Existing copies are kept even if their nodes are down.
-  const replicas = Math.max(copiesFor(wanted, machines), Math.min(wanted, table.replicas));
+  const replicas = Math.max(feasibleReplicaCount(wanted, machines), Math.min(wanted, table.replicas));
   const { replicasWanted: _before, ...rest } = table;
-  const after = { ...rest, ...withCopies(wanted, replicas) };
+  const after = { ...rest, ...replicaCountFields(wanted, replicas) };
   const lengths = table.groups.map((group) => desiredNodeIds(group).length);
   if (lengths.every((length) => length === replicas)) {
-    const isKept = table.replicas === replicas && wantedCopies(table) === wanted;
-    return isKept ? undefined : { putTable: after };
+    const isUnchanged = table.replicas === replicas && targetReplicaCount(table) === wanted;
+    return isUnchanged ? undefined : { putTable: after };
   }
-  const own = new Set(table.groups);
-  refuseWithoutMajority(state, nodeRegistry, (group) => own.has(group));
+  const tableGroups = new Set(table.groups);
+  rejectIfQuorumLost(state, nodeRegistry, (group) => tableGroups.has(group));
   if (replicas > machines && lengths.some((length) => length < replicas)) {
-    const why = `some slots of ${name} lack copies, and only ${machines} machines are there to take them`;
-    throw new PmError('FAILED_PRECONDITION', `${why}: start another node first`);
+    const reason = `some slots of ${name} lack copies, and only ${machines} machines are there to take them`;
+    throw new PmError('FAILED_PRECONDITION', `${reason}: start another node first`);
   }
   const others = state.tables.filter((other) => other !== table);
-  const held = replicasByNode(others.flatMap(({ groups }) => groups));
+  const replicaCounts = replicasByNode(others.flatMap(({ groups }) => groups));
   const sets = planResize({
-    nodes: nodes.map((node) => ({ ...node, replicas: held.get(node.nodeId) ?? 0 })),
+    nodes: nodes.map((node) => ({ ...node, replicas: replicaCounts.get(node.nodeId) ?? 0 })),
     sets: table.groups.map((group) => {
       const voters = nodeRegistry.votersOf(group.groupId) ?? desiredMembers(group);
       const absent = desiredMembers(group).filter((member) => !hasMember(voters, member));
-      return { nodeIds: desiredNodeIds(group), absent: absent.map(({ nodeId }) => nodeId) };
+      return { nodeIds: desiredNodeIds(group), nonVoters: absent.map(({ nodeId }) => nodeId) };
     }),
     replicas,
   });
@@ -180,17 +192,19 @@ export function resizeOf(
   return { putTable: { ...after, groups } };
 }
 
-export function dropOf(state: State, name: string): Change {
+export function planDropTable(state: State, name: string): Change {
   if (name === DEFAULT_TABLE_NAME) {
     throw new PmError('FAILED_PRECONDITION', 'table default cannot be dropped; FLUSHDB empties it');
   }
-  refuseManagerTable(name, 'it cannot be dropped');
-  const table = tableNamed(state, name);
+  rejectIfManagerTable(name, 'it cannot be dropped');
+  const table = findTable(state, name);
   if (!table) throw new PmError('NOT_FOUND', `there is no table ${JSON.stringify(name)}`);
   const dropped = [...(state.cluster.droppedTableIds ?? []), table.tableId];
   // A later table of the same name must not inherit these users' rights.
   const users = state.users.map((user) =>
-    user.tables === undefined ? user : { ...user, tables: user.tables.filter((one) => one !== name) },
+    user.tables === undefined
+      ? user
+      : { ...user, tables: user.tables.filter((tableName) => tableName !== name) },
   );
   return {
     dropTableId: table.tableId,
@@ -210,8 +224,8 @@ export function withMembers(group: GroupInfo, nodeIds: readonly number[]): Group
   let next = group.nextIncarnation ?? 1;
   const members = nodeIds.map((nodeId): GroupMember => before.get(nodeId) ?? { nodeId, incarnation: next++ });
   if (next > INCARNATION_MAX) {
-    const why = `group ${group.groupId} has had ${INCARNATION_MAX} members, as many as there are ids`;
-    throw new PmError('FAILED_PRECONDITION', why);
+    const reason = `group ${group.groupId} has had ${INCARNATION_MAX} members, as many as there are ids`;
+    throw new PmError('FAILED_PRECONDITION', reason);
   }
   return { ...group, members, nextIncarnation: next };
 }
@@ -223,29 +237,29 @@ export function withMembers(group: GroupInfo, nodeIds: readonly number[]): Group
  * - It is made while a node is down, too: clients select it when they start, whatever state the cluster is in. Its replicas may then include nodes
  *   that are down, never so many that a slot would be without a majority.
  */
-export function databaseOf(state: State, number: number, view: PlacementView): Change | undefined {
-  if (tableOfNumber(state.tables, number) !== undefined) return undefined;
-  const model = tableNamed(state, DEFAULT_TABLE_NAME);
-  if (model === undefined) throw new PmError('UNAVAILABLE', 'table default has not been made yet');
-  const { mode, passwordHash } = model;
+export function planCreateDatabase(state: State, number: number, view: PlacementView): Change | undefined {
+  if (findDatabaseTable(state.tables, number) !== undefined) return undefined;
+  const defaultTable = findTable(state, DEFAULT_TABLE_NAME);
+  if (defaultTable === undefined) throw new PmError('UNAVAILABLE', 'table default has not been made yet');
+  const { mode, passwordHash } = defaultTable;
   // Nodes clear the data of every dropped table id, so such an id is never used again.
   const wasDropped = state.cluster.droppedTableIds?.includes(number) === true;
-  const tableId = wasDropped ? freshTableId(state) : number;
-  const guard = passwordHash === undefined ? {} : { passwordHash };
-  const wanted = wantedCopies(model);
-  const { nodes, copies } = homesFor(wanted, state, view);
-  if (copies * 2 <= model.replicas) {
-    const alive = placesOf(state.nodes.filter((node) => takesCopies(node, view)));
-    const why = `${alive} nodes are alive, and a slot of ${model.replicas} replicas needs more than half of them`;
-    throw new PmError('UNAVAILABLE', why);
+  const tableId = wasDropped ? nextUserTableId(state) : number;
+  const password = passwordHash === undefined ? {} : { passwordHash };
+  const wanted = targetReplicaCount(defaultTable);
+  const { nodes, replicaCount } = placementCandidates(wanted, state, view);
+  if (replicaCount * 2 <= defaultTable.replicas) {
+    const alive = countMachines(state.nodes.filter((node) => acceptsReplicas(node, view)));
+    const reason = `${alive} nodes are alive, and a slot of ${defaultTable.replicas} replicas needs more than half of them`;
+    throw new PmError('UNAVAILABLE', reason);
   }
   const table = {
     tableId,
     name: String(number),
     slots: SLOTS_DEFAULT,
     mode,
-    ...withCopies(wanted, copies),
-    ...guard,
+    ...replicaCountFields(wanted, replicaCount),
+    ...password,
   };
-  return creationOn(state, table, nodes, view);
+  return planTableOnNodes(state, table, nodes, view);
 }

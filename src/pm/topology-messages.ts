@@ -1,19 +1,19 @@
 /** Encodes topology updates for services/placement.ts. Most nodes have the same previous topology, so the last message is cached. */
 
 import type { Topology } from '../cluster/topology.js';
-import { changeBetween } from '../cluster/topology-change.js';
+import { diffTopology } from '../cluster/topology-change.js';
 import type { SessionResponse } from '../rpc/placement/placement-wire.js';
 import { encodeTopologyChange } from '../rpc/placement/topology-change-wire.js';
 import { encodeTopology } from '../rpc/placement/topology-wire.js';
 
-interface Made {
+interface CachedMessage {
   readonly before: Topology | undefined;
   readonly after: Topology;
   readonly message: SessionResponse;
 }
 
 export class TopologyMessages {
-  private last: Made | undefined;
+  private last: CachedMessage | undefined;
 
   /** `before` is the topology that the node has; undefined: it needs the whole one. */
   messageFor(before: Topology | undefined, after: Topology): SessionResponse {
@@ -22,7 +22,7 @@ export class TopologyMessages {
     const message =
       before === undefined
         ? { topology: encodeTopology(after) }
-        : { change: encodeTopologyChange(changeBetween(before, after)) };
+        : { change: encodeTopologyChange(diffTopology(before, after)) };
     this.last = { before, after, message };
     return message;
   }

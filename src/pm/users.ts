@@ -9,8 +9,8 @@ import type { UserChange, UserInfo } from '../cluster/topology.js';
 import type { Log } from '../runtime/env.js';
 import type { Catalog } from './catalog.js';
 import { PmError } from './errors.js';
-import { type Change, DEFAULT_TABLE_NAME, type State, tableNamed, topologyOf } from './model.js';
-import type { NewestMetadata } from './stale-metadata-guard.js';
+import { buildTopology, type Change, DEFAULT_TABLE_NAME, findTable, type State } from './model.js';
+import type { StaleMetadataGuard } from './stale-metadata-guard.js';
 
 /** All users are sent with each topology, and are one record of the store. */
 const USERS_MAX = 1000;
@@ -20,15 +20,15 @@ export class Users {
   constructor(
     private readonly catalog: Catalog,
     private readonly log: Log,
-    private readonly metadata: Pick<NewestMetadata, 'check'>,
+    private readonly metadataGuard: Pick<StaleMetadataGuard, 'check'>,
   ) {}
 
   /** `isDone` is false when the user has changed since the caller read it. */
   async change(request: UserChange): Promise<{ readonly state: State; readonly isDone: boolean }> {
-    await this.metadata.check();
+    await this.metadataGuard.check();
     let isDone = false;
     const state = await this.catalog.commit((current) => {
-      const change = changeOf(current, request);
+      const change = planUserChange(current, request);
       isDone = change !== undefined;
       return change;
     });
@@ -39,7 +39,7 @@ export class Users {
   }
 
   async drop(name: string): Promise<void> {
-    await this.metadata.check();
+    await this.metadataGuard.check();
     await this.catalog.commit(({ users }) => {
       const others = users.filter((user) => user.name !== name);
       if (others.length < users.length) return { users: others };
@@ -50,32 +50,32 @@ export class Users {
 }
 
 /** Undefined when the user has changed since the caller read it. */
-function changeOf(state: State, { name, before, after }: UserChange): Change | undefined {
-  const known = state.users.find((user) => user.name === name);
-  if (!isSame(known, before)) return undefined;
-  const others = state.users.filter((user) => user !== known);
+function planUserChange(state: State, { name, before, after }: UserChange): Change | undefined {
+  const existing = state.users.find((user) => user.name === name);
+  if (!usersEqual(existing, before)) return undefined;
+  const others = state.users.filter((user) => user !== existing);
   if (after === undefined) return { users: others };
   const users = [...others, { ...after, name }].sort((a, b) => (a.name < b.name ? -1 : 1));
-  refuse(state, name, users);
+  validateUsers(state, name, users);
   return { users };
 }
 
-function refuse(state: State, name: string, users: readonly UserInfo[]): void {
-  const { featureLevel = 0 } = topologyOf(state);
+function validateUsers(state: State, name: string, users: readonly UserInfo[]): void {
+  const { featureLevel = 0 } = buildTopology(state);
   if (featureLevel < USERS_LEVEL)
-    throw refusal('users need all nodes to be upgraded: some run an older version');
-  if (name !== DEFAULT_TABLE_NAME && tableNamed(state, name) !== undefined)
-    throw refusal(`${name} is the owner of the table of that name`);
-  if (users.length > USERS_MAX) throw refusal(`there are ${USERS_MAX} users already`);
+    throw preconditionError('users need all nodes to be upgraded: some run an older version');
+  if (name !== DEFAULT_TABLE_NAME && findTable(state, name) !== undefined)
+    throw preconditionError(`${name} is the owner of the table of that name`);
+  if (users.length > USERS_MAX) throw preconditionError(`there are ${USERS_MAX} users already`);
   const bytes = users.reduce((sum, { rules }) => sum + Buffer.byteLength(rules), 0);
   if (bytes > RULES_BYTES_MAX)
-    throw refusal(`the rules of all users would take more than ${RULES_BYTES_MAX} bytes`);
+    throw preconditionError(`the rules of all users would take more than ${RULES_BYTES_MAX} bytes`);
 }
 
-function refusal(why: string): PmError {
-  return new PmError('FAILED_PRECONDITION', why);
+function preconditionError(reason: string): PmError {
+  return new PmError('FAILED_PRECONDITION', reason);
 }
 
-function isSame(one: UserInfo | undefined, other: UserInfo | undefined): boolean {
-  return one?.rules === other?.rules && one?.tables?.join() === other?.tables?.join();
+function usersEqual(a: UserInfo | undefined, b: UserInfo | undefined): boolean {
+  return a?.rules === b?.rules && a?.tables?.join() === b?.tables?.join();
 }

@@ -27,23 +27,26 @@ const PASSWORD_BYTES_MAX = 512;
 export function checkNewTable(desired: NewTable): void {
   if (!TABLE_NAME.test(desired.name) || /^\d+$/.test(desired.name)) {
     const expected = '1 to 64 of a-z, 0-9, _ and -, first a letter or a digit, not digits alone';
-    throw invalid('name', desired.name, expected);
+    throw invalidArgument('name', desired.name, expected);
   }
   if (desired.slots !== undefined && !isWithin(desired.slots, 1, HASH_SLOTS)) {
-    throw invalid('slots', desired.slots, `an integer from 1 to ${HASH_SLOTS}`);
+    throw invalidArgument('slots', desired.slots, `an integer from 1 to ${HASH_SLOTS}`);
   }
   if (desired.by === 'range' && (desired.slots ?? 1) > 1) {
-    const why = 'a table by range begins with one slot: where to split it is known once it has keys';
-    throw new PmError('INVALID_ARGUMENT', `slots: ${desired.slots} is not valid, ${why}`);
+    const reason = 'a table by range begins with one slot: where to split it is known once it has keys';
+    throw new PmError('INVALID_ARGUMENT', `slots: ${desired.slots} is not valid, ${reason}`);
   }
   if (desired.replicas !== undefined) checkReplicas(desired.replicas);
   if (desired.password !== undefined) checkPassword(desired.password);
 }
 
 /** Refuses what must not be done to the manager's own table. Operators may look at it, move it, and set its number of copies. */
-export function refuseManagerTable(name: string, what: string): void {
+export function rejectIfManagerTable(name: string, explanation: string): void {
   if (isManagerTable({ name }))
-    throw new PmError('FAILED_PRECONDITION', `table ${name} holds the cluster's own metadata: ${what}`);
+    throw new PmError(
+      'FAILED_PRECONDITION',
+      `table ${name} holds the cluster's own metadata: ${explanation}`,
+    );
 }
 
 export function checkPassword(password: string): void {
@@ -54,12 +57,12 @@ export function checkPassword(password: string): void {
 
 export function checkDatabase(number: number): void {
   if (!isWithin(number, 0, DATABASES_MAX - 1))
-    throw invalid('number', number, `an integer from 0 to ${DATABASES_MAX - 1}`);
+    throw invalidArgument('number', number, `an integer from 0 to ${DATABASES_MAX - 1}`);
 }
 
 export function checkReplicas(replicas: number): void {
   if (isWithin(replicas, 1, REPLICAS_MAX) && replicas % 2 === 1) return;
-  throw invalid(
+  throw invalidArgument(
     'replicas',
     replicas,
     '1, 3, 5 or 7 (an even number survives no more failures than the odd one below it)',
@@ -71,26 +74,26 @@ export function checkNode(node: Omit<NodeInfo, 'nodeId'>, registrationKey: strin
     throw new PmError('INVALID_ARGUMENT', 'registration_key: expected 16 to 128 random characters');
   }
   if (!NODE_NAME.test(node.name)) {
-    throw invalid('address.name', node.name, '1 to 64 letters, digits, ".", "_" and "-"');
+    throw invalidArgument('address.name', node.name, '1 to 64 letters, digits, ".", "_" and "-"');
   }
   if (node.host === '' || node.host.length > 253)
-    throw invalid('address.host', node.host, 'a host name or an IP address');
+    throw invalidArgument('address.host', node.host, 'a host name or an IP address');
   for (const field of ['peerPort', 'respPort', 'clusterPort', 'httpPort'] as const) {
     // A listener that is switched off has port 0. The peer port can't be switched off.
-    const least = field === 'peerPort' ? 1 : 0;
-    if (!isWithin(node[field], least, 65535))
-      throw invalid(`address.${field}`, node[field], `a port, ${least} to 65535`);
+    const min = field === 'peerPort' ? 1 : 0;
+    if (!isWithin(node[field], min, 65535))
+      throw invalidArgument(`address.${field}`, node[field], `a port, ${min} to 65535`);
   }
-  if (node.zone.length > 64) throw invalid('address.zone', node.zone, 'at most 64 characters');
+  if (node.zone.length > 64) throw invalidArgument('address.zone', node.zone, 'at most 64 characters');
   const { machine = '' } = node;
-  if (machine.length > 64) throw invalid('address.machine', machine, 'at most 64 characters');
+  if (machine.length > 64) throw invalidArgument('address.machine', machine, 'at most 64 characters');
 }
 
-function isWithin(value: number, least: number, most: number): boolean {
-  return Number.isInteger(value) && value >= least && value <= most;
+function isWithin(value: number, min: number, max: number): boolean {
+  return Number.isInteger(value) && value >= min && value <= max;
 }
 
-function invalid(field: string, value: string | number, expected: string): PmError {
+function invalidArgument(field: string, value: string | number, expected: string): PmError {
   return new PmError(
     'INVALID_ARGUMENT',
     `${field}: ${JSON.stringify(value)} is not valid, expected ${expected}`,

@@ -7,19 +7,19 @@
  * of one leads silently until its log, and with it the vote, is on disk (see Leader.announced).
  */
 import { votersOf } from './membership.js';
-import { type MemberId, type Message, NOBODY } from './message.js';
+import { type MemberId, type Message, NO_MEMBER } from './message.js';
 import { quorumVote } from './quorum.js';
-import type { Departure, State } from './state.js';
+import type { RaftState, RoleTransition } from './state.js';
 
 export class Candidate {
   readonly kind: 'preCandidate' | 'candidate';
-  readonly asleep = false;
-  private readonly state: State;
+  readonly quiesced = false;
+  private readonly state: RaftState;
   private readonly stage: 'preVote' | 'vote';
   private readonly transfer: boolean;
   private readonly votes = new Map<MemberId, boolean>();
 
-  constructor(state: State, stage: 'preVote' | 'vote', transfer: boolean) {
+  constructor(state: RaftState, stage: 'preVote' | 'vote', transfer: boolean) {
     this.state = state;
     this.stage = stage;
     this.transfer = transfer;
@@ -33,21 +33,21 @@ export class Candidate {
   wake(): void {}
 
   /** Sends the requests. Departs at once when the own vote decides. */
-  begin(): Departure | undefined {
+  start(): RoleTransition | undefined {
     const { id, log, configuration, voteGuard } = this.state;
     if (voteGuard?.allows(log, configuration) !== false) this.votes.set(id, true);
-    const departure = this.tally();
-    if (departure === undefined) this.ask();
-    return departure;
+    const transition = this.tally();
+    if (transition === undefined) this.requestVotes();
+    return transition;
   }
 
-  tick(): Departure | undefined {
+  tick(): RoleTransition | undefined {
     if (this.state.nowMs < this.state.electionDueMs) return undefined;
-    if (!this.state.isVoter) return { kind: 'follow', leader: NOBODY };
+    if (!this.state.isVoter) return { kind: 'follow', leader: NO_MEMBER };
     return { kind: 'campaign', stage: 'preVote', transfer: false };
   }
 
-  step(message: Message): Departure | undefined {
+  step(message: Message): RoleTransition | undefined {
     switch (message.kind) {
       case 'preVoteReply':
       case 'voteReply':
@@ -75,7 +75,7 @@ export class Candidate {
 
   leave(): void {}
 
-  private ask(): void {
+  private requestVotes(): void {
     const { state, stage, transfer } = this;
     const { lastIndex, lastTerm } = state.log;
     for (const id of votersOf(state.configuration)) {
@@ -89,23 +89,23 @@ export class Candidate {
 
   private countVote(
     message: Extract<Message, { kind: 'preVoteReply' | 'voteReply' }>,
-  ): Departure | undefined {
+  ): RoleTransition | undefined {
     const { state, stage } = this;
     if (message.kind !== (stage === 'preVote' ? 'preVoteReply' : 'voteReply')) return undefined;
-    const asked = stage === 'preVote' && message.granted ? state.term + 1 : state.term;
-    if (message.term !== asked) return undefined;
+    const expectedTerm = stage === 'preVote' && message.granted ? state.term + 1 : state.term;
+    if (message.term !== expectedTerm) return undefined;
     if (!this.votes.has(message.from)) this.votes.set(message.from, message.granted);
     return this.tally();
   }
 
-  private tally(): Departure | undefined {
+  private tally(): RoleTransition | undefined {
     switch (quorumVote(this.state.configuration, (id) => this.votes.get(id))) {
       case 'won':
         return this.stage === 'vote'
           ? { kind: 'lead', transfer: this.transfer }
           : { kind: 'campaign', stage: 'vote', transfer: false };
       case 'lost':
-        return { kind: 'follow', leader: NOBODY };
+        return { kind: 'follow', leader: NO_MEMBER };
       case 'pending':
         return undefined;
     }

@@ -4,7 +4,7 @@
  * Egalitarian Parliaments, 2013). A round of the log then costs one follower its message, its sync and its answer, and not all of them.
  *
  * The same follower comes first for all groups of a node, so that their entries share messages and syncs: the nearest, by the shortest
- * recent answers; `placeOf` breaks ties. A follower that owes an answer for too long does not count until the answer comes.
+ * recent answers; `followerRank` breaks ties. A follower that owes an answer for too long does not count until the answer comes.
  *
  * Invariant: the followers that get entries at once make a majority with the leader, or all get them at once. The choice affects only how long a
  * commit takes, and that by no more than `spareSendMs` and the way to a deferred follower.
@@ -12,46 +12,47 @@
 import { isJoint } from './membership.js';
 import type { MemberId } from './message.js';
 import type { Progress } from './progress.js';
-import type { State } from './state.js';
+import type { RaftState } from './state.js';
 
 /** A follower doesn't count while its answer is late by this many times `spareSendMs`. */
-const LATE_TIMES = 2;
+const LATE_ACK_FACTOR = 2;
 /** Smaller differences come from load, not from distance. */
 const NEAR_MS = 4;
 /** Distance of a follower that can't be counted on. */
-const AWAY = Number.POSITIVE_INFINITY;
+const UNAVAILABLE = Number.POSITIVE_INFINITY;
 
 export class DeferredFollowers {
   constructor(
-    private readonly state: State,
+    private readonly state: RaftState,
     private readonly peers: ReadonlyMap<MemberId, Progress>,
   ) {}
 
   /** Whether the follower is deferred: others make the majority. */
-  has(id: MemberId, progress: Progress): boolean {
+  isDeferred(id: MemberId, progress: Progress): boolean {
     const { configuration, isVoter, settings } = this.state;
     if (settings.spareSendMs === 0 || !isVoter || isJoint(configuration)) return false;
-    let wanted = Math.floor(configuration.voters.length / 2);
+    let acksNeeded = Math.floor(configuration.voters.length / 2);
     for (const other of configuration.voters) {
-      const its = this.peers.get(other);
-      if (other !== id && its !== undefined && this.isBefore(other, its, id, progress)) wanted--;
+      const otherProgress = this.peers.get(other);
+      if (other !== id && otherProgress !== undefined && this.ranksBefore(other, otherProgress, id, progress))
+        acksNeeded--;
     }
-    return wanted <= 0 || !configuration.voters.includes(id);
+    return acksNeeded <= 0 || !configuration.voters.includes(id);
   }
 
-  private isBefore(one: MemberId, ofOne: Progress, other: MemberId, ofOther: Progress): boolean {
-    const { placeOf } = this.state.settings;
-    const distance = this.distance(ofOne);
-    const otherDistance = this.distance(ofOther);
-    return distance === otherDistance ? placeOf(one) < placeOf(other) : distance < otherDistance;
+  private ranksBefore(id: MemberId, progress: Progress, other: MemberId, otherProgress: Progress): boolean {
+    const { followerRank } = this.state.settings;
+    const distance = this.distance(progress);
+    const otherDistance = this.distance(otherProgress);
+    return distance === otherDistance ? followerRank(id) < followerRank(other) : distance < otherDistance;
   }
 
   /** Distance of a follower, in doublings of `NEAR_MS`. */
-  private distance({ answers, state, down }: Progress): number {
+  private distance({ ackLatency, state, down }: Progress): number {
     const { nowMs, settings } = this.state;
-    const isLate = answers.owedMs(nowMs) > LATE_TIMES * settings.spareSendMs;
-    if (isLate || state !== 'replicate' || down) return AWAY;
-    const { shortestMs } = answers;
-    return shortestMs <= NEAR_MS ? 0 : Math.ceil(Math.log2(shortestMs / NEAR_MS));
+    const isLate = ackLatency.outstandingMs(nowMs) > LATE_ACK_FACTOR * settings.spareSendMs;
+    if (isLate || state !== 'replicate' || down) return UNAVAILABLE;
+    const { minMs } = ackLatency;
+    return minMs <= NEAR_MS ? 0 : Math.ceil(Math.log2(minMs / NEAR_MS));
   }
 }

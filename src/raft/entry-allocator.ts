@@ -5,30 +5,30 @@
  * small buffers from, beside short-lived data. The tail holds entries for minutes, and would keep all of that in memory. It lets go of
  * the oldest first, and so of whole slabs. So each tail has one of these.
  */
-import { ownBytes } from '../util/bytes.js';
+import { copyIfSmallSlice } from '../util/bytes.js';
 
 const SLAB_BYTES = 8192;
 /** Larger entries get memory of their own. */
-const SHARED_BYTES_MAX = 2048;
+const SLAB_ENTRY_BYTES_MAX = 2048;
 
-const NOTHING = Buffer.alloc(0);
+const EMPTY_BUFFER = Buffer.alloc(0);
 
-export class EntryMemory {
-  private slab = NOTHING;
-  private used = 0;
+export class EntryAllocator {
+  private slab = EMPTY_BUFFER;
+  private usedBytes = 0;
 
   /** Copies the bytes, so that they keep nothing in memory but other entries. */
-  keep(data: Buffer): Buffer {
+  copy(data: Buffer): Buffer {
     const { length } = data;
-    if (length === 0) return NOTHING;
-    if (length > SHARED_BYTES_MAX) return ownBytes(data);
-    if (this.used + length > this.slab.length) {
+    if (length === 0) return EMPTY_BUFFER;
+    if (length > SLAB_ENTRY_BYTES_MAX) return copyIfSmallSlice(data);
+    if (this.usedBytes + length > this.slab.length) {
       this.slab = Buffer.allocUnsafeSlow(SLAB_BYTES);
-      this.used = 0;
+      this.usedBytes = 0;
     }
-    const kept = this.slab.subarray(this.used, this.used + length);
-    this.used += length;
-    data.copy(kept);
-    return kept;
+    const slice = this.slab.subarray(this.usedBytes, this.usedBytes + length);
+    this.usedBytes += length;
+    data.copy(slice);
+    return slice;
   }
 }

@@ -5,7 +5,7 @@
  * Left out: which entries may be dropped; the log decides that.
  */
 import { invariant } from '../util/assert.js';
-import { EntryMemory } from './entry-allocator.js';
+import { EntryAllocator } from './entry-allocator.js';
 import type { Entry, Index, Term } from './message.js';
 
 /** Estimated cost of an entry beside its data: object, headers on wire and disk. */
@@ -30,25 +30,25 @@ export function bytesOfTerm(
   return bytes;
 }
 
-export class MemoryTail {
+export class EntryCache {
   /** Index of the first entry held, or of the next one to come when none is. */
   first: Index;
   bytes = 0;
   private entries: Entry[] = [];
-  private readonly memory = new EntryMemory();
+  private readonly allocator = new EntryAllocator();
   /** Slots at the front of `entries` that are no longer used; reclaimed when they outnumber the rest. */
-  private unused = 0;
+  private evictedCount = 0;
 
   constructor(first: Index) {
     this.first = first;
   }
 
   get length(): number {
-    return this.entries.length - this.unused;
+    return this.entries.length - this.evictedCount;
   }
 
   get(index: Index): Entry | undefined {
-    return index < this.first ? undefined : this.entries[this.unused + index - this.first];
+    return index < this.first ? undefined : this.entries[this.evictedCount + index - this.first];
   }
 
   push(entry: Entry): void {
@@ -58,37 +58,37 @@ export class MemoryTail {
       length: this.length,
     });
     const { index, term, kind, data } = entry;
-    this.entries.push({ index, term, kind, data: this.memory.keep(data) });
+    this.entries.push({ index, term, kind, data: this.allocator.copy(data) });
     this.bytes += entryBytes(entry);
   }
 
   truncateFrom(index: Index): void {
     while (this.length > 0 && this.first + this.length > index) this.bytes -= entryBytes(this.entries.pop()!);
-    if (this.length === 0) this.restart(Math.min(this.first, index));
+    if (this.length === 0) this.reset(Math.min(this.first, index));
   }
 
   dropFirst(): void {
-    const entry = this.entries[this.unused];
+    const entry = this.entries[this.evictedCount];
     invariant(entry !== undefined, 'nothing to drop from an empty tail');
     this.bytes -= entryBytes(entry);
-    this.unused++;
+    this.evictedCount++;
     this.first++;
-    if (this.unused < 64 || this.unused * 2 < this.entries.length) return;
-    this.entries = this.entries.slice(this.unused);
-    this.unused = 0;
+    if (this.evictedCount < 64 || this.evictedCount * 2 < this.entries.length) return;
+    this.entries = this.entries.slice(this.evictedCount);
+    this.evictedCount = 0;
   }
 
   /** Empties it; the next entry will be `first`. */
-  restart(first: Index): void {
+  reset(first: Index): void {
     this.entries = [];
-    this.unused = 0;
+    this.evictedCount = 0;
     this.bytes = 0;
     this.first = first;
   }
 
   /** [from, to], both held. */
   range(from: Index, to: Index): Entry[] {
-    const start = this.unused + from - this.first;
+    const start = this.evictedCount + from - this.first;
     return this.entries.slice(start, start + to - from + 1);
   }
 
@@ -96,7 +96,7 @@ export class MemoryTail {
   batch(from: Index, bytesMax: number): Entry[] {
     const batch: Entry[] = [];
     let bytes = 0;
-    for (let at = this.unused + from - this.first; at < this.entries.length; at++) {
+    for (let at = this.evictedCount + from - this.first; at < this.entries.length; at++) {
       const entry = this.entries[at]!;
       bytes += entryBytes(entry);
       if (batch.length > 0 && bytes > bytesMax) break;

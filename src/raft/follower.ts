@@ -6,44 +6,46 @@
  * that it speaks of are saved; at most one such reply a stretch of log is on its way to the disk. It sleeps, waiting for no
  * time-out, only when its leader said so and nothing is left to save, commit or apply; any other message wakes it.
  */
-import { type Index, type MemberId, type Message, NOBODY, type Term } from './message.js';
+import { type Index, type MemberId, type Message, NO_MEMBER, type Term } from './message.js';
 import { ForwardedReads } from './read-index.js';
-import type { Departure, State } from './state.js';
+import type { RaftState, RoleTransition } from './state.js';
 
-type From<K extends Message['kind']> = Extract<Message, { kind: K }>;
+type MessageOfKind<K extends Message['kind']> = Extract<Message, { kind: K }>;
 
 export class Follower {
   readonly kind = 'follower';
-  private readonly state: State;
+  private readonly state: RaftState;
   private readonly reads: ForwardedReads;
   /** The highest index that a reply of this term, sent or waiting for the disk, accepts. */
   private acceptedIndex: Index = 0;
-  private sleeps = false;
+  private isQuiesced = false;
 
-  constructor(state: State) {
+  constructor(state: RaftState) {
     this.state = state;
     this.reads = new ForwardedReads(state);
   }
 
   get nextTickMs(): number {
-    return this.sleeps ? this.reads.nextTickMs : Math.min(this.givesUpMs(), this.reads.nextTickMs);
+    return this.isQuiesced
+      ? this.reads.nextTickMs
+      : Math.min(this.electionDeadlineMs(), this.reads.nextTickMs);
   }
 
-  get asleep(): boolean {
-    return this.sleeps;
+  get quiesced(): boolean {
+    return this.isQuiesced;
   }
 
   wake(): void {
-    if (!this.sleeps) return;
-    this.sleeps = false;
+    if (!this.isQuiesced) return;
+    this.isQuiesced = false;
     this.state.restartElectionTimer();
   }
 
-  tick(): Departure | undefined {
+  tick(): RoleTransition | undefined {
     const { state } = this;
     this.reads.tick();
-    if (this.sleeps || state.nowMs < state.electionDueMs) return undefined;
-    if (!state.isVoter && state.leader !== NOBODY) return { kind: 'follow', leader: NOBODY };
+    if (this.isQuiesced || state.nowMs < state.electionDueMs) return undefined;
+    if (!state.isVoter && state.leader !== NO_MEMBER) return { kind: 'follow', leader: NO_MEMBER };
     if (!this.mayCampaign()) return undefined;
     return { kind: 'campaign', stage: 'preVote', transfer: false };
   }
@@ -54,22 +56,22 @@ export class Follower {
     return state.isVoter && !state.configurationPending && !state.leasePromise.forbids(state.id, state.nowMs);
   }
 
-  step(message: Message): Departure | undefined {
+  step(message: Message): RoleTransition | undefined {
     switch (message.kind) {
       case 'append':
-        this.heard(message);
-        this.append(message);
+        this.onLeaderContact(message);
+        this.handleAppend(message);
         return undefined;
       case 'heartbeat':
-        this.heard(message);
-        this.heartbeat(message);
+        this.onLeaderContact(message);
+        this.handleHeartbeat(message);
         return undefined;
       case 'snapshot':
-        this.heard(message);
-        this.snapshot(message);
+        this.onLeaderContact(message);
+        this.handleSnapshot(message);
         return undefined;
       case 'timeoutNow':
-        return this.timeoutNow();
+        return this.handleTimeoutNow();
       case 'readIndex':
         this.state.send(message.from, {
           kind: 'readIndexReply',
@@ -79,7 +81,7 @@ export class Follower {
         });
         return undefined;
       case 'readIndexReply':
-        this.reads.answered(message);
+        this.reads.handleReply(message);
         return undefined;
       default:
         return undefined;
@@ -87,9 +89,9 @@ export class Follower {
   }
 
   /** When to give up the leader, and to campaign. A member that must first apply its configuration tries again after a while. */
-  private givesUpMs(): number {
+  private electionDeadlineMs(): number {
     const { state } = this;
-    if (!state.isVoter) return state.leader === NOBODY ? Number.POSITIVE_INFINITY : state.electionDueMs;
+    if (!state.isVoter) return state.leader === NO_MEMBER ? Number.POSITIVE_INFINITY : state.electionDueMs;
     const dueMs = Math.max(state.electionDueMs, state.leasePromise.untilMs);
     return state.configurationPending ? Math.max(dueMs, state.nowMs + state.settings.heartbeatMs) : dueMs;
   }
@@ -103,18 +105,18 @@ export class Follower {
   }
 
   leave(): void {
-    this.reads.refuseAll();
+    this.reads.rejectAll();
   }
 
-  private heard(message: Message): void {
+  private onLeaderContact(message: Message): void {
     this.state.leader = message.from;
     this.state.restartElectionTimer();
   }
 
-  private append(message: From<'append'>): void {
+  private handleAppend(message: MessageOfKind<'append'>): void {
     const { configuration, log } = this.state;
     if (configuration.voters.length === 0) {
-      this.askForSnapshot(message.from);
+      this.requestSnapshot(message.from);
       return;
     }
     if (this.reportConflict(message.previousIndex, message.previousTerm)) return;
@@ -128,27 +130,27 @@ export class Follower {
       this.reject(message);
       return;
     }
-    if (this.overloaded() && message.entries.length > 0) return;
+    if (this.isOverloaded() && message.entries.length > 0) return;
     log.merge(message.entries);
-    const verified = message.previousIndex + message.entries.length;
-    log.commitTo(Math.min(message.commit, verified));
+    const lastMatchedIndex = message.previousIndex + message.entries.length;
+    log.commitTo(Math.min(message.commit, lastMatchedIndex));
     log.checkOneConfigurationPending();
-    this.accept(message.from, verified);
+    this.accept(message.from, lastMatchedIndex);
   }
 
   /** Returns true, and reports it in the next Ready, if the leader's entry proves that the leader lacks committed entries. */
   private reportConflict(index: Index, term: Term, data?: Buffer): boolean {
     const { log } = this.state;
     // A member that forgot its vote can elect a second leader in one term, and then only the data differs.
-    const own = data !== undefined && index <= log.commitIndex ? log.entry(index) : undefined;
+    const localEntry = data !== undefined && index <= log.commitIndex ? log.entry(index) : undefined;
     const isConflict =
-      log.contradictsCommitted(index, term) || (own !== undefined && !own.data.equals(data!));
+      log.contradictsCommitted(index, term) || (localEntry !== undefined && !localEntry.data.equals(data!));
     if (isConflict) this.state.outbox.conflictIndex = index;
     return isConflict;
   }
 
   /** True when applying is far behind. The follower then doesn't answer, so that the leader's window fills and it asks again later. */
-  private overloaded(): boolean {
+  private isOverloaded(): boolean {
     const { log, settings } = this.state;
     return log.unappliedBytes > settings.memoryBytesMax + settings.inflightBytesMax;
   }
@@ -159,8 +161,8 @@ export class Follower {
     if (index > state.log.savedIndex && index <= this.acceptedIndex) return;
     this.acceptedIndex = Math.max(this.acceptedIndex, index);
     const body = { kind: 'appendReply', index, rejected: false, hintIndex: 0, hintTerm: 0 } as const;
-    const waiting = state.outbox.messagesAfterSave;
-    const last = waiting.at(-1);
+    const pending = state.outbox.messagesAfterSave;
+    const last = pending.at(-1);
     if (
       last?.kind === 'appendReply' &&
       !last.rejected &&
@@ -168,7 +170,7 @@ export class Follower {
       last.index <= index &&
       last.term === state.term
     ) {
-      waiting.pop();
+      pending.pop();
     }
     state.sendAfterSave(to, body);
   }
@@ -177,7 +179,7 @@ export class Follower {
    * Asks for a snapshot. A member that was created empty lacks the configuration that the log's first entry depends on, so not even a whole log
    * will do. No other member refuses what follows index 0 with an empty hint, so the leader recognizes the request by that.
    */
-  private askForSnapshot(to: MemberId): void {
+  private requestSnapshot(to: MemberId): void {
     this.state.sendAfterSave(to, {
       kind: 'appendReply',
       index: 0,
@@ -187,11 +189,11 @@ export class Follower {
     });
   }
 
-  private reject(message: From<'append'>): void {
+  private reject(message: MessageOfKind<'append'>): void {
     const { log } = this.state;
     const highest = Math.min(message.previousIndex, log.lastIndex);
     // The leader has all that is committed, so there is no need to look below it.
-    const hintIndex = Math.max(log.lastAtMost(highest, message.previousTerm), log.commitIndex);
+    const hintIndex = Math.max(log.findConflictByTerm(highest, message.previousTerm), log.commitIndex);
     const hintTerm = log.term(hintIndex) ?? 0;
     const index = message.previousIndex;
     this.state.sendAfterSave(message.from, {
@@ -204,16 +206,16 @@ export class Follower {
   }
 
   /** Answers a heartbeat without waiting for the disk: the answer promises nothing that a restarted member, which abstains, would deny. */
-  private heartbeat(message: From<'heartbeat'>): void {
+  private handleHeartbeat(message: MessageOfKind<'heartbeat'>): void {
     const { state } = this;
     // A leader never sends a member a commit beyond what that member has acknowledged in this very term.
-    if (message.commit > state.log.lastIndex) state.outbox.forgottenIndex = message.commit;
+    if (message.commit > state.log.lastIndex) state.outbox.lostAckedIndex = message.commit;
     state.log.commitTo(Math.min(message.commit, state.log.lastIndex));
-    state.leasePromise.give(message.from, state.nowMs);
+    state.leasePromise.grant(message.from, state.nowMs);
     if (state.voteGuard !== undefined && this.hasCaughtUp(message.commit)) state.voteGuard = undefined;
-    this.sleeps = message.sleep && this.isIdleAt(message.commit);
+    this.isQuiesced = message.quiesce && this.isIdleAt(message.commit);
     const { readRound, sentAtMs } = message;
-    state.send(message.from, { kind: 'heartbeatReply', readRound, sentAtMs, asleep: this.sleeps });
+    state.send(message.from, { kind: 'heartbeatReply', readRound, sentAtMs, quiesced: this.isQuiesced });
   }
 
   /** A durable, committed entry of the leader's own term follows everything that earlier leaders committed. */
@@ -229,16 +231,16 @@ export class Follower {
   }
 
   /** The driver installs the snapshot and calls restored(). Here only a snapshot that needs no install is answered. */
-  private snapshot(message: From<'snapshot'>): void {
+  private handleSnapshot(message: MessageOfKind<'snapshot'>): void {
     const { log } = this.state;
-    const { index, term } = message.mark;
+    const { index, term } = message.metadata;
     if (this.reportConflict(index, term)) return;
     if (index > log.commitIndex && log.matches(index, term)) log.commitTo(index);
     if (index <= log.commitIndex) this.accept(message.from, log.commitIndex);
   }
 
   /** The leader wants this member to lead, and so lifts the promise that was given to it. */
-  private timeoutNow(): Departure | undefined {
+  private handleTimeoutNow(): RoleTransition | undefined {
     const { state } = this;
     if (!state.isVoter || state.configurationPending) return undefined;
     return { kind: 'campaign', stage: 'vote', transfer: true };
@@ -246,6 +248,6 @@ export class Follower {
 
   /** Called after a snapshot was installed. */
   restored(index: Index): void {
-    if (this.state.leader !== NOBODY) this.accept(this.state.leader, index);
+    if (this.state.leader !== NO_MEMBER) this.accept(this.state.leader, index);
   }
 }

@@ -10,18 +10,18 @@
  * it would go by the configuration before, and need the votes of members that are gone.
  */
 import type { HardState, Message } from './message.js';
-import type { State } from './state.js';
+import type { RaftState } from './state.js';
 
-export class Saves {
-  private readonly state: State;
-  private handed: HardState;
+export class HardStateTracker {
+  private readonly state: RaftState;
+  private lastEmitted: HardState;
   /** The newest Ready that changed term or vote, and the newest known durable. */
-  private bindingSequence = 0;
+  private termOrVoteSequence = 0;
   private durableSequence = 0;
 
-  constructor(state: State, handed: HardState) {
+  constructor(state: RaftState, lastEmitted: HardState) {
     this.state = state;
-    this.handed = handed;
+    this.lastEmitted = lastEmitted;
   }
 
   get current(): HardState {
@@ -30,40 +30,42 @@ export class Saves {
   }
 
   get changed(): boolean {
-    return this.bindingChanged || this.handed.commit !== this.state.log.commitIndex;
+    return this.hasTermOrVoteChanged || this.lastEmitted.commit !== this.state.log.commitIndex;
   }
 
-  durable(sequence: number): void {
+  markDurable(sequence: number): void {
     this.durableSequence = Math.max(this.durableSequence, sequence);
   }
 
   /** The part of a Ready that concerns the hard state. */
   take(
     sequence: number,
-    brings: {
+    contents: {
       readonly entries: boolean;
       readonly messagesAfterSave: readonly Message[];
       readonly committedConfiguration: boolean;
     },
   ): { readonly hardState: HardState | undefined; readonly mustSync: boolean } {
-    const binding = this.bindingChanged;
-    const synced = binding || brings.entries;
-    const leans =
-      brings.messagesAfterSave.length > 0 && !synced && this.leansOnUnsaved(brings.messagesAfterSave);
-    const barrier = leans || brings.committedConfiguration;
+    const termOrVoteChanged = this.hasTermOrVoteChanged;
+    const needsSync = termOrVoteChanged || contents.entries;
+    const dependsOnPendingWrite =
+      contents.messagesAfterSave.length > 0 &&
+      !needsSync &&
+      this.dependsOnUnsaved(contents.messagesAfterSave);
+    const barrier = dependsOnPendingWrite || contents.committedConfiguration;
     const hardState = barrier || this.changed ? this.current : undefined;
-    if (binding) this.bindingSequence = sequence;
-    if (hardState !== undefined) this.handed = hardState;
-    return { hardState, mustSync: synced || barrier };
+    if (termOrVoteChanged) this.termOrVoteSequence = sequence;
+    if (hardState !== undefined) this.lastEmitted = hardState;
+    return { hardState, mustSync: needsSync || barrier };
   }
 
   /** Whether term or vote has changed, on which other members may come to rely. A commit index alone is a hint. */
-  private get bindingChanged(): boolean {
-    return this.handed.term !== this.state.term || this.handed.votedFor !== this.state.votedFor;
+  private get hasTermOrVoteChanged(): boolean {
+    return this.lastEmitted.term !== this.state.term || this.lastEmitted.votedFor !== this.state.votedFor;
   }
 
-  private leansOnUnsaved(messages: readonly Message[]): boolean {
-    if (this.bindingSequence > this.durableSequence) return true;
+  private dependsOnUnsaved(messages: readonly Message[]): boolean {
+    if (this.termOrVoteSequence > this.durableSequence) return true;
     const { savedIndex } = this.state.log;
     return messages.some(
       (message) => message.kind === 'appendReply' && !message.rejected && message.index > savedIndex,

@@ -10,16 +10,16 @@
 import { isJoint } from './membership.js';
 import type { MemberId } from './message.js';
 import type { Progress } from './progress.js';
-import type { Rest } from './quiescence.js';
+import type { Quiescence } from './quiescence.js';
 import type { ReadRounds } from './read-index.js';
 import type { Replication } from './replication.js';
-import type { Body, State } from './state.js';
+import type { MessageBody, RaftState } from './state.js';
 
-export interface HeartbeatParts {
+export interface HeartbeatDeps {
   readonly replication: Replication;
   /** Reads whose rounds ask all followers, and are confirmed by the answers. */
-  readonly reads: Pick<ReadRounds, 'newest' | 'busy'>;
-  readonly rest: Pick<Rest, 'offersSleep'>;
+  readonly reads: Pick<ReadRounds, 'latestRound' | 'busy'>;
+  readonly quiescence: Pick<Quiescence, 'isQuiesceRequested'>;
 }
 
 export class Heartbeats {
@@ -27,39 +27,39 @@ export class Heartbeats {
   private round = 0;
 
   constructor(
-    private readonly state: State,
-    private readonly parts: HeartbeatParts,
-    private readonly say: (to: MemberId, body: Body) => void,
+    private readonly state: RaftState,
+    private readonly deps: HeartbeatDeps,
+    private readonly sendMessage: (to: MemberId, body: MessageBody) => void,
   ) {
     this.dueMs = state.nowMs;
   }
 
   /** Sends the heartbeats that the timer asks for. */
-  next(): void {
+  sendScheduled(): void {
     this.round++;
-    if (!this.mayTakeTurns()) return this.toAll();
+    if (!this.canAlternate()) return this.broadcast();
     let at = this.round;
-    for (const progress of this.parts.replication.all)
+    for (const progress of this.deps.replication.all)
       if (at++ % 2 === 0 || progress.commitSent < this.commitFor(progress)) this.send(progress);
     this.scheduleNext();
   }
 
-  toAll(): void {
-    for (const progress of this.parts.replication.all) this.send(progress);
+  broadcast(): void {
+    for (const progress of this.deps.replication.all) this.send(progress);
     this.scheduleNext();
   }
 
   private scheduleNext(): void {
-    this.dueMs = this.state.nextOnGrid(this.state.settings.heartbeatMs);
+    this.dueMs = this.state.nextAlignedMs(this.state.settings.heartbeatMs);
   }
 
   private send(progress: Progress): void {
     const { nowMs } = this.state;
     const commit = this.commitFor(progress);
-    progress.heartbeatSent(nowMs, commit);
-    const { reads, rest } = this.parts;
-    const [readRound, sleep] = [reads.newest, rest.offersSleep];
-    this.say(progress.id, { kind: 'heartbeat', commit, readRound, sentAtMs: nowMs, sleep });
+    progress.onHeartbeatSent(nowMs, commit);
+    const { reads, quiescence } = this.deps;
+    const [readRound, quiesce] = [reads.latestRound, quiescence.isQuiesceRequested];
+    this.sendMessage(progress.id, { kind: 'heartbeat', commit, readRound, sentAtMs: nowMs, quiesce });
   }
 
   /** The commit index for a follower: no more than it has acknowledged. */
@@ -67,16 +67,23 @@ export class Heartbeats {
     return Math.min(progress.match, this.state.log.commitIndex);
   }
 
-  private mayTakeTurns(): boolean {
+  private canAlternate(): boolean {
     const { configuration, isVoter, settings } = this.state;
-    const { reads, replication, rest } = this.parts;
+    const { reads, replication, quiescence } = this.deps;
     const { all } = replication;
     // A follower that gets every second heartbeat must neither campaign nor see its promise end between two of them.
-    const isOften =
+    const isFrequentEnough =
       4 * settings.heartbeatMs <= settings.electionTimeoutMs && 2 * settings.heartbeatMs < settings.leaseMs;
-    if (!isOften || reads.busy || rest.offersSleep || !isVoter || isJoint(configuration)) return false;
+    if (
+      !isFrequentEnough ||
+      reads.busy ||
+      quiescence.isQuiesceRequested ||
+      !isVoter ||
+      isJoint(configuration)
+    )
+      return false;
     if (all.length % 2 === 1 || all.length !== configuration.voters.length - 1) return false;
-    for (const progress of all) if (!progress.hasAnswered) return false;
+    for (const progress of all) if (!progress.hasAckedLastHeartbeat) return false;
     return true;
   }
 }

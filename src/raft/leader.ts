@@ -12,114 +12,115 @@
 
 import { bytesOfTerm } from './entry-cache.js';
 import { Heartbeats } from './heartbeats.js';
-import { Transfer } from './leadership-transfer.js';
-import { encodeMembershipStep, isVoter, membersOf, planMembership } from './membership.js';
-import { type Entry, type Index, type MemberId, type Message, NOBODY } from './message.js';
-import { Rest } from './quiescence.js';
+import { LeadershipTransfer } from './leadership-transfer.js';
+import { encodeMembershipChange, isVoter, membersOf, planMembershipChange } from './membership.js';
+import { type Entry, type Index, type MemberId, type Message, NO_MEMBER } from './message.js';
+import { Quiescence } from './quiescence.js';
 import { quorumValue } from './quorum.js';
 import { ReadRounds } from './read-index.js';
 import type { ConfigurationChange, ProposeResult } from './ready.js';
 import { Replication } from './replication.js';
-import type { Body, Departure, State } from './state.js';
+import type { MessageBody, RaftState, RoleTransition } from './state.js';
 
-export type ConfigurationResult = ProposeResult | { kind: 'refused'; why: string };
+export type ConfigurationResult = ProposeResult | { kind: 'refused'; reason: string };
 
-const noData = Buffer.alloc(0);
+const EMPTY_DATA = Buffer.alloc(0);
 
 export class Leader {
   readonly kind = 'leader';
   readonly replication: Replication;
-  readonly transfer = new Transfer();
-  private readonly state: State;
+  readonly transfer = new LeadershipTransfer();
+  private readonly state: RaftState;
   private readonly reads: ReadRounds;
   /** Index of this term's first entry, a no-op. Once it is committed, all before it is, and reads may be served. */
-  private readonly firstIndex: Index;
+  private readonly termStartIndex: Index;
   /** No configuration may be proposed before everything up to this index is applied. */
-  private configurationIndex: Index;
+  private pendingConfigurationIndex: Index;
   private uncommittedBytes = 0;
   private readonly heartbeats: Heartbeats;
   /** Sends a heartbeat without waiting for the timer: a follower should know of a commit soon. */
-  private heartbeatWanted = false;
+  private needsHeartbeat = false;
   /**
    * False while no other member can know of this leadership. One that was elected by its own vote alone must send nothing of its
    * term before the disk holds it: after a crash it could lead the same term again with other entries.
    */
-  private announced: boolean;
-  private readonly rest: Rest;
+  private isTermDurable: boolean;
+  private readonly quiescence: Quiescence;
   /** See RaftStatus. */
-  readonly replacesLost: boolean;
+  readonly isFailover: boolean;
 
-  constructor(state: State, isAsked: boolean) {
+  constructor(state: RaftState, isTransfer: boolean) {
     this.state = state;
     state.leader = state.id;
-    this.replacesLost = !isAsked && state.log.lastIndex > 0;
-    this.announced = !this.isQuorumOfOne();
-    this.replication = new Replication(state, (to, body) => this.say(to, body));
+    this.isFailover = !isTransfer && state.log.lastIndex > 0;
+    this.isTermDurable = !this.isSoleVoter();
+    this.replication = new Replication(state, (to, body) => this.send(to, body));
     this.replication.setMembers(membersOf(state.configuration));
     this.reads = new ReadRounds(state);
-    this.rest = new Rest(state, this.replication);
-    const parts = { replication: this.replication, reads: this.reads, rest: this.rest };
-    this.heartbeats = new Heartbeats(state, parts, (to, body) => this.say(to, body));
-    this.configurationIndex = state.log.lastIndex;
-    this.firstIndex = state.log.lastIndex + 1;
-    this.append('empty', noData);
+    this.quiescence = new Quiescence(state, this.replication);
+    const deps = { replication: this.replication, reads: this.reads, quiescence: this.quiescence };
+    this.heartbeats = new Heartbeats(state, deps, (to, body) => this.send(to, body));
+    this.pendingConfigurationIndex = state.log.lastIndex;
+    this.termStartIndex = state.log.lastIndex + 1;
+    this.append('empty', EMPTY_DATA);
   }
 
   get nextTickMs(): number {
-    if (this.rest.asleep) return Number.POSITIVE_INFINITY;
+    if (this.quiescence.quiesced) return Number.POSITIVE_INFINITY;
     return Math.min(this.heartbeats.dueMs, this.replication.nextTickMs, this.transfer.nextTickMs);
   }
 
-  get asleep(): boolean {
-    return this.rest.asleep;
+  get quiesced(): boolean {
+    return this.quiescence.quiesced;
   }
 
   /** Called when the peer's node seems to be gone. A leader that sleeps without a quorum would be taken for one that can serve: it wakes, and steps down. */
   unreachable(peer: MemberId): void {
     this.replication.unreachable(peer);
     const { id: self } = this.state;
-    const isThere = (id: MemberId): boolean => id === self || this.replication.peers.get(id)?.down === false;
-    if (this.rest.asleep && this.quorumOf((id) => (isThere(id) ? 1 : 0)) === 0) this.wake();
+    const isReachable = (id: MemberId): boolean =>
+      id === self || this.replication.peers.get(id)?.down === false;
+    if (this.quiescence.quiesced && this.quorumOf((id) => (isReachable(id) ? 1 : 0)) === 0) this.wake();
   }
 
   /** Called for every message and request: the group is in use. */
   wake(): void {
-    if (this.rest.use()) this.heartbeatWanted = true;
+    if (this.quiescence.recordActivity()) this.needsHeartbeat = true;
   }
 
-  tick(): Departure | undefined {
+  tick(): RoleTransition | undefined {
     const { nowMs, settings } = this.state;
-    if (this.rest.asleep) return undefined;
-    const { lenientUntilMs } = this.state;
-    if (Math.max(this.quorumActiveAtMs(), lenientUntilMs) + settings.electionTimeoutMs <= nowMs)
-      return { kind: 'follow', leader: NOBODY };
+    if (this.quiescence.quiesced) return undefined;
+    const { graceUntilMs } = this.state;
+    if (Math.max(this.quorumActiveAtMs(), graceUntilMs) + settings.electionTimeoutMs <= nowMs)
+      return { kind: 'follow', leader: NO_MEMBER };
     this.replication.tick();
     this.transfer.tick(nowMs);
-    this.leaveJointWhenDue();
-    this.handOverWhenRemoved();
+    this.maybeLeaveJoint();
+    this.maybeTransferAfterRemoval();
     if (nowMs >= this.heartbeats.dueMs) {
       // The round's heartbeats may have been lost. A new round confirms its reads, too, so these don't hold up later ones.
-      if (this.reads.waiting && this.committedOwnTerm) this.reads.begin();
-      this.rest.beforeHeartbeat(this.busy);
-      if (this.heartbeatWanted) this.heartbeatToAll();
-      else this.heartbeats.next();
-      this.rest.fallAsleepWhenAllDo(this.busy);
+      if (this.reads.hasQueuedReads && this.hasCommittedInTerm) this.reads.startRound();
+      this.quiescence.beforeHeartbeat(this.busy);
+      if (this.needsHeartbeat) this.broadcastHeartbeat();
+      else this.heartbeats.sendScheduled();
+      this.quiescence.maybeQuiesce(this.busy);
     }
     return undefined;
   }
 
-  step(message: Message): Departure | undefined {
+  step(message: Message): RoleTransition | undefined {
     switch (message.kind) {
       case 'appendReply':
-        this.appendAnswered(message);
+        this.handleAppendReply(message);
         return undefined;
       case 'heartbeatReply':
-        this.heartbeatAnswered(message);
+        this.handleHeartbeatReply(message);
         return undefined;
       case 'readIndex':
         this.wake();
         this.reads.add(message.context, message.from);
-        this.replication.noticeNow();
+        this.replication.notifyCommitNow();
         return undefined;
       default:
         return undefined;
@@ -129,24 +130,25 @@ export class Leader {
   propose(data: Buffer): ProposeResult {
     const { settings } = this.state;
     this.wake();
-    if (!this.state.isVoter) return { kind: 'refused', why: 'notLeader' };
-    if (this.transfer.underWay) return { kind: 'refused', why: 'transferring' };
-    if (data.length > settings.proposalBytesMax) return { kind: 'refused', why: 'tooLarge' };
+    if (!this.state.isVoter) return { kind: 'refused', reason: 'notLeader' };
+    if (this.transfer.inProgress) return { kind: 'refused', reason: 'transferring' };
+    if (data.length > settings.proposalBytesMax) return { kind: 'refused', reason: 'tooLarge' };
     const full = this.uncommittedBytes + data.length > settings.uncommittedBytesMax;
-    if (full && this.uncommittedBytes > 0) return { kind: 'refused', why: 'uncommittedFull' };
+    if (full && this.uncommittedBytes > 0) return { kind: 'refused', reason: 'uncommittedFull' };
     return this.append('command', data);
   }
 
   proposeConfiguration(change: ConfigurationChange): ConfigurationResult {
     this.wake();
-    if (this.transfer.underWay) return { kind: 'refused', why: 'transferring' };
-    if (!this.committedOwnTerm) return { kind: 'refused', why: 'no entry of this term is committed yet' };
-    if (this.configurationIndex > this.state.log.appliedIndex) {
-      return { kind: 'refused', why: 'an earlier change may not be applied yet' };
+    if (this.transfer.inProgress) return { kind: 'refused', reason: 'transferring' };
+    if (!this.hasCommittedInTerm)
+      return { kind: 'refused', reason: 'no entry of this term is committed yet' };
+    if (this.pendingConfigurationIndex > this.state.log.appliedIndex) {
+      return { kind: 'refused', reason: 'an earlier change may not be applied yet' };
     }
-    const plan = planMembership(this.state.configuration, change);
+    const plan = planMembershipChange(this.state.configuration, change);
     if (plan.kind === 'refused') return plan;
-    return this.appendConfiguration(encodeMembershipStep(plan.step));
+    return this.appendConfiguration(encodeMembershipChange(plan.step));
   }
 
   readIndex(context: number): void {
@@ -156,33 +158,33 @@ export class Leader {
 
   /** Sends what has gathered. Called last before a Ready is made. */
   flush(): void {
-    if (this.rest.asleep) return;
-    if (this.reads.waiting) this.serveReads();
-    if (this.heartbeatWanted) this.heartbeatToAll();
+    if (this.quiescence.quiesced) return;
+    if (this.reads.hasQueuedReads) this.serveReads();
+    if (this.needsHeartbeat) this.broadcastHeartbeat();
     this.replication.flush();
-    this.tellSuccessor();
+    this.maybeSendTimeoutNow();
   }
 
   leave(): void {
-    this.reads.refuseAll();
+    this.reads.rejectAll();
   }
 
   /** Called when more entries are durable here. */
-  saved(): void {
-    if (this.state.log.savedIndex >= this.firstIndex) this.announced = true;
-    this.countAcknowledged();
+  onSaved(): void {
+    if (this.state.log.savedIndex >= this.termStartIndex) this.isTermDurable = true;
+    this.maybeCommit();
   }
 
   /** Called when a configuration was applied. */
-  configured(): void {
+  onConfigurationApplied(): void {
     const { state } = this;
     this.replication.setMembers(membersOf(state.configuration));
     if (!isVoter(state.configuration, this.transfer.to)) this.transfer.abort();
-    this.countAcknowledged();
+    this.maybeCommit();
     // Members that a round waited for may have been removed.
     this.confirmReads();
-    this.heartbeatWanted ||= !state.isVoter;
-    this.handOverWhenRemoved();
+    this.needsHeartbeat ||= !state.isVoter;
+    this.maybeTransferAfterRemoval();
   }
 
   /**
@@ -190,61 +192,65 @@ export class Leader {
    * afterwards, and until a successor can take over that knows the configuration and holds all of the log. If it left at once, its voters might
    * wait for the votes of members that know the newer configuration and may not campaign themselves.
    */
-  private handOverWhenRemoved(): void {
+  private maybeTransferAfterRemoval(): void {
     const { isVoter, log } = this.state;
-    if (isVoter || this.transfer.underWay || log.commitIndex < log.lastIndex) return;
-    let successor = NOBODY;
+    if (isVoter || this.transfer.inProgress || log.commitIndex < log.lastIndex) return;
+    let successor = NO_MEMBER;
     let match = 0;
     for (const id of this.state.configuration.voters) {
-      const { match: held = 0, knownCommit = 0 } = this.replication.peers.get(id) ?? {};
-      if (knownCommit < this.configurationIndex || held <= match) continue;
+      const { match: peerMatch = 0, knownCommit = 0 } = this.replication.peers.get(id) ?? {};
+      if (knownCommit < this.pendingConfigurationIndex || peerMatch <= match) continue;
       successor = id;
-      match = held;
+      match = peerMatch;
     }
-    if (successor !== NOBODY) this.transferTo(successor);
+    if (successor !== NO_MEMBER) this.transferTo(successor);
   }
 
   /** Leaves a joint configuration. Called after applying, and on ticks if a transfer had delayed it. Always admitted, as it frees the group. */
-  leaveJointWhenDue(): void {
+  maybeLeaveJoint(): void {
     const { configuration, log } = this.state;
-    if (!configuration.autoLeave || this.transfer.underWay || log.appliedIndex < this.configurationIndex)
+    if (
+      !configuration.autoLeave ||
+      this.transfer.inProgress ||
+      log.appliedIndex < this.pendingConfigurationIndex
+    )
       return;
-    this.appendConfiguration(encodeMembershipStep({ kind: 'leaveJoint' }));
+    this.appendConfiguration(encodeMembershipChange({ kind: 'leaveJoint' }));
   }
 
   /** Refuses when the successor could not win, or doesn't answer: proposals would wait for nothing. */
   transferTo(to: MemberId): boolean {
     const { configuration, id, nowMs, settings } = this.state;
     const progress = this.replication.peers.get(to);
-    if (to === id || progress === undefined || this.transfer.underWay) return false;
+    if (to === id || progress === undefined || this.transfer.inProgress) return false;
     if (!configuration.voters.includes(to)) return false;
     this.wake();
     if (progress.activeAtMs + settings.electionTimeoutMs <= nowMs) return false;
-    this.transfer.begin(to, nowMs + settings.electionTimeoutMs);
+    this.transfer.start(to, nowMs + settings.electionTimeoutMs);
     return true;
   }
 
-  leaseHolds(nowMs: number): boolean {
-    if (this.transfer.underWay || this.transfer.leaseGivenUp || !this.committedOwnTerm) return false;
+  hasValidLease(nowMs: number): boolean {
+    if (this.transfer.inProgress || this.transfer.leaseRevoked || !this.hasCommittedInTerm) return false;
     const { leaseMs, leaseMarginMs } = this.state.settings;
     return this.quorumAckedAtMs + leaseMs - leaseMarginMs > nowMs;
   }
 
   /** Whether a quorum follows this leader, which therefore answers no candidate: it keeps the promise that it made to itself. */
-  isFollowed(nowMs: number): boolean {
+  hasRecentQuorum(nowMs: number): boolean {
     return this.quorumAckedAtMs + this.state.settings.leaseMs > nowMs;
   }
 
   private get busy(): boolean {
-    return this.transfer.underWay || this.reads.busy;
+    return this.transfer.inProgress || this.reads.busy;
   }
 
-  private get committedOwnTerm(): boolean {
-    return this.state.log.commitIndex >= this.firstIndex;
+  private get hasCommittedInTerm(): boolean {
+    return this.state.log.commitIndex >= this.termStartIndex;
   }
 
-  private say(to: MemberId, body: Body): void {
-    if (this.announced) this.state.send(to, body);
+  private send(to: MemberId, body: MessageBody): void {
+    if (this.isTermDurable) this.state.send(to, body);
     else this.state.sendAfterSave(to, body);
   }
 
@@ -259,71 +265,71 @@ export class Leader {
   /** The caller has checked that no earlier change is still unapplied. */
   appendConfiguration(data: Buffer): ProposeResult {
     const result = this.append('configuration', data);
-    this.configurationIndex = this.state.log.lastIndex;
+    this.pendingConfigurationIndex = this.state.log.lastIndex;
     return result;
   }
 
-  private appendAnswered(message: Extract<Message, { kind: 'appendReply' }>): void {
-    if (this.replication.answered(message)) this.countAcknowledged();
+  private handleAppendReply(message: Extract<Message, { kind: 'appendReply' }>): void {
+    if (this.replication.handleAppendReply(message)) this.maybeCommit();
   }
 
-  private heartbeatAnswered(message: Extract<Message, { kind: 'heartbeatReply' }>): void {
+  private handleHeartbeatReply(message: Extract<Message, { kind: 'heartbeatReply' }>): void {
     const progress = this.replication.peers.get(message.from);
     if (progress === undefined || message.sentAtMs > this.state.nowMs) return;
-    progress.heartbeatAnswered(message.sentAtMs, message.asleep);
+    progress.onHeartbeatReply(message.sentAtMs, message.quiesced);
     progress.ackedRound = Math.max(progress.ackedRound, message.readRound);
-    this.replication.alive(progress);
+    this.replication.onPeerAlive(progress);
     this.confirmReads();
-    this.handOverWhenRemoved();
-    this.rest.fallAsleepWhenAllDo(this.busy);
+    this.maybeTransferAfterRemoval();
+    this.quiescence.maybeQuiesce(this.busy);
   }
 
   private confirmReads(): void {
-    if (this.reads.isAsking) this.reads.confirm(this.quorumOf(this.replication.ackedRound));
+    if (this.reads.hasPendingRound) this.reads.confirm(this.quorumOf(this.replication.ackedRound));
   }
 
-  private countAcknowledged(): void {
+  private maybeCommit(): void {
     const { log, term } = this.state;
     const index = this.quorumOf(this.replication.savedIndex);
     if (index <= log.commitIndex || !log.matches(index, term)) return;
     this.uncommittedBytes -= bytesOfTerm(term, log, log.commitIndex + 1, index);
     log.commitTo(index);
-    this.replication.committed(
-      index >= this.configurationIndex && this.configurationIndex > log.appliedIndex,
+    this.replication.onCommit(
+      index >= this.pendingConfigurationIndex && this.pendingConfigurationIndex > log.appliedIndex,
     );
   }
 
   private serveReads(): void {
-    if (!this.committedOwnTerm) return;
-    if (this.isQuorumOfOne()) {
-      this.reads.answerArrived();
+    if (!this.hasCommittedInTerm) return;
+    if (this.isSoleVoter()) {
+      this.reads.releaseQueued();
       return;
     }
     const { nowMs, settings } = this.state;
-    if (settings.reads === 'lease' && this.leaseHolds(nowMs)) this.reads.answerLeased();
-    if (!this.reads.due) return;
-    this.reads.begin();
-    this.heartbeatToAll();
+    if (settings.reads === 'lease' && this.hasValidLease(nowMs)) this.reads.releaseByLease();
+    if (!this.reads.canStartRound) return;
+    this.reads.startRound();
+    this.broadcastHeartbeat();
   }
 
-  private heartbeatToAll(): void {
-    this.heartbeatWanted = false;
-    this.heartbeats.toAll();
+  private broadcastHeartbeat(): void {
+    this.needsHeartbeat = false;
+    this.heartbeats.broadcast();
   }
 
-  private tellSuccessor(): void {
+  private maybeSendTimeoutNow(): void {
     const { transfer } = this;
-    if (!transfer.underWay || transfer.isAsked) return;
+    if (!transfer.inProgress || transfer.sentTimeoutNow) return;
     if (this.replication.peers.get(transfer.to)?.match !== this.state.log.lastIndex) return;
-    transfer.tell();
-    this.say(transfer.to, { kind: 'timeoutNow' });
+    transfer.markTimeoutNowSent();
+    this.send(transfer.to, { kind: 'timeoutNow' });
   }
 
   private quorumOf(valueFor: (id: MemberId) => number): number {
     return quorumValue(this.state.configuration, valueFor);
   }
 
-  private isQuorumOfOne(): boolean {
+  private isSoleVoter(): boolean {
     return this.quorumOf((id) => (id === this.state.id ? 1 : 0)) === 1;
   }
 

@@ -5,38 +5,38 @@
  * A successor that was asked to campaign may do so late, and others may answer it in spite of their promises. So from then on this leader has no lease
  * for the rest of its term, even if the transfer seems to have failed.
  */
-import { type MemberId, NOBODY } from './message.js';
+import { type MemberId, NO_MEMBER } from './message.js';
 
-export class Transfer {
-  to: MemberId = NOBODY;
+export class LeadershipTransfer {
+  to: MemberId = NO_MEMBER;
   /** The successor was asked to campaign. */
-  isAsked = false;
+  sentTimeoutNow = false;
   /** Some successor was asked to campaign in this term. */
-  leaseGivenUp = false;
+  leaseRevoked = false;
   private dueMs = Number.POSITIVE_INFINITY;
 
-  get underWay(): boolean {
-    return this.to !== NOBODY;
+  get inProgress(): boolean {
+    return this.to !== NO_MEMBER;
   }
 
   get nextTickMs(): number {
     return this.dueMs;
   }
 
-  begin(to: MemberId, dueMs: number): void {
+  start(to: MemberId, dueMs: number): void {
     this.to = to;
-    this.isAsked = false;
+    this.sentTimeoutNow = false;
     this.dueMs = dueMs;
   }
 
-  tell(): void {
-    this.isAsked = true;
-    this.leaseGivenUp = true;
+  markTimeoutNowSent(): void {
+    this.sentTimeoutNow = true;
+    this.leaseRevoked = true;
   }
 
   abort(): void {
-    this.to = NOBODY;
-    this.isAsked = false;
+    this.to = NO_MEMBER;
+    this.sentTimeoutNow = false;
     this.dueMs = Number.POSITIVE_INFINITY;
   }
 

@@ -7,24 +7,24 @@
  *
  * A higher term does not end a promise; only a transfer, by which the leader itself gave its lease up, goes around it.
  */
-import { type MemberId, NOBODY } from './message.js';
+import { type MemberId, NO_MEMBER } from './message.js';
 
 export class LeasePromise {
   private readonly leaseMs: number;
-  private holder: MemberId = NOBODY;
+  private holder: MemberId = NO_MEMBER;
   untilMs = Number.NEGATIVE_INFINITY;
 
   constructor(leaseMs: number) {
     this.leaseMs = leaseMs;
   }
 
-  give(leader: MemberId, nowMs: number): void {
+  grant(leader: MemberId, nowMs: number): void {
     this.holder = leader;
     this.untilMs = nowMs + this.leaseMs;
   }
 
   abstain(nowMs: number): void {
-    this.give(NOBODY, nowMs);
+    this.grant(NO_MEMBER, nowMs);
   }
 
   forbids(candidate: MemberId, nowMs: number): boolean {

@@ -14,12 +14,12 @@
  * Left out: the disk (the driver's), and who may append what (the roles').
  */
 import { invariant } from '../util/assert.js';
-import { entryBytes, MemoryTail } from './entry-cache.js';
-import type { Entry, Index, SnapshotMark, Term } from './message.js';
-import type { LogStart, RaftSettings } from './ready.js';
+import { EntryCache, entryBytes } from './entry-cache.js';
+import type { Entry, Index, SnapshotMetadata, Term } from './message.js';
+import type { RaftSettings, RecoveredLog } from './ready.js';
 import { TermRuns } from './term-runs.js';
 
-interface HandedBatch {
+interface InProgressBatch {
   readonly first: Index;
   readonly last: Index;
   readonly lastTerm: Term;
@@ -36,44 +36,44 @@ export class RaftLog {
   /** Bytes of entries that are committed and not applied: a slow state machine makes this replica hold them. */
   unappliedBytes = 0;
   /** Indexes of the configuration entries not yet applied. */
-  readonly configurations: Index[] = [];
+  readonly pendingConfigurations: Index[] = [];
 
   /** Entries that were replaced by others since takeCut() was last called. */
-  private cut: Entry[] = [];
+  private truncated: Entry[] = [];
   private deliveredIndex: Index;
-  private handedIndex: Index;
+  private inProgressIndex: Index;
   /** Handed out and not yet reported saved, oldest first. */
-  private handed: HandedBatch[] = [];
-  private readonly tail: MemoryTail;
+  private inProgress: InProgressBatch[] = [];
+  private readonly cache: EntryCache;
   private readonly terms: TermRuns;
 
   constructor(
-    start: LogStart,
+    start: RecoveredLog,
     appliedIndex: Index,
     commitHint: Index,
     private readonly settings: Pick<RaftSettings, 'memoryBytesMax'>,
   ) {
     const { compactedIndex, compactedTerm, lastIndex } = start;
-    const follows = appliedIndex >= compactedIndex && appliedIndex <= lastIndex;
+    const coversApplied = appliedIndex >= compactedIndex && appliedIndex <= lastIndex;
     const range = { appliedIndex, compactedIndex, lastIndex };
-    invariant(follows, 'the log must hold what follows the state', range);
+    invariant(coversApplied, 'the log must hold what follows the state', range);
     const firstRun = start.terms[0];
-    const begins = firstRun === undefined || firstRun.term >= compactedTerm;
-    invariant(begins, 'the kept log is older than its start', { compactedTerm, firstRun });
+    const isTermOrdered = firstRun === undefined || firstRun.term >= compactedTerm;
+    invariant(isTermOrdered, 'the kept log is older than its start', { compactedTerm, firstRun });
     this.compactedIndex = compactedIndex;
     this.compactedTerm = compactedTerm;
     this.lastIndex = lastIndex;
     this.appliedIndex = appliedIndex;
     this.deliveredIndex = appliedIndex;
     this.savedIndex = lastIndex;
-    this.handedIndex = lastIndex;
+    this.inProgressIndex = lastIndex;
     this.terms = new TermRuns(start.terms);
-    this.tail = this.recoverTail(start);
+    this.cache = this.recoverCache(start);
     // A torn last batch may have kept the hint and lost the entries that it counts. No other member knows of these.
     this.commitIndex = appliedIndex;
     // A second configuration entry was proposed only because the first was applied: whoever holds it knows the first to be
     // committed, whatever the hint says. Election quorums rest on that, see membership.ts.
-    const provenCommit = this.configurations.at(-2) ?? 0;
+    const provenCommit = this.pendingConfigurations.at(-2) ?? 0;
     this.commitTo(Math.min(Math.max(commitHint, appliedIndex, provenCommit), lastIndex));
   }
 
@@ -82,15 +82,15 @@ export class RaftLog {
   }
 
   /** First index held in memory; what is older and kept must be loaded. */
-  get memoryFirst(): Index {
-    return this.tail.first;
+  get firstCachedIndex(): Index {
+    return this.cache.first;
   }
 
   /** Term of an entry; undefined outside of [compacted, last]. */
   term(index: Index): Term | undefined {
     if (index > this.lastIndex || index < this.compactedIndex) return undefined;
     if (index === this.compactedIndex) return this.compactedTerm;
-    return this.tail.get(index)?.term ?? this.terms.at(index);
+    return this.cache.get(index)?.term ?? this.terms.at(index);
   }
 
   matches(index: Index, term: Term): boolean {
@@ -105,8 +105,8 @@ export class RaftLog {
 
   /** Raft's freshness: last term first, then length. */
   isUpToDate(lastIndex: Index, lastTerm: Term): boolean {
-    const own = this.lastTerm;
-    return lastTerm > own || (lastTerm === own && lastIndex >= this.lastIndex);
+    const localTerm = this.lastTerm;
+    return lastTerm > localTerm || (lastTerm === localTerm && lastIndex >= this.lastIndex);
   }
 
   /** Appends a leader's own entry. */
@@ -116,9 +116,9 @@ export class RaftLog {
       last: this.lastIndex,
     });
     this.terms.append(entry.index, entry.term);
-    this.tail.push(entry);
+    this.cache.push(entry);
     this.lastIndex = entry.index;
-    if (entry.kind === 'configuration') this.configurations.push(entry.index);
+    if (entry.kind === 'configuration') this.pendingConfigurations.push(entry.index);
   }
 
   /**
@@ -127,7 +127,7 @@ export class RaftLog {
    */
   merge(entries: readonly Entry[]): void {
     let position = 0;
-    while (position < entries.length && this.holds(entries[position]!)) position++;
+    while (position < entries.length && this.containsEntry(entries[position]!)) position++;
     if (position === entries.length) return;
     const from = entries[position]!.index;
     if (from <= this.lastIndex) this.truncateFrom(from);
@@ -136,12 +136,12 @@ export class RaftLog {
 
   /** Checks that at most one configuration is pending: a leader proposes one only when the one before is applied, and its appends show that by their commit. */
   checkOneConfigurationPending(): void {
-    const second = this.configurations.at(-2);
+    const secondLast = this.pendingConfigurations.at(-2);
     invariant(
-      second === undefined || second <= this.commitIndex,
+      secondLast === undefined || secondLast <= this.commitIndex,
       'two configuration changes are uncommitted',
       {
-        configurations: this.configurations,
+        configurations: this.pendingConfigurations,
         commit: this.commitIndex,
       },
     );
@@ -151,16 +151,16 @@ export class RaftLog {
    * Where a leader and a follower that disagree may still agree: the last index at or below `index` whose term is at
    * most `term`. What is compacted is committed, thus agreed upon.
    */
-  lastAtMost(index: Index, term: Term): Index {
+  findConflictByTerm(index: Index, term: Term): Index {
     if (index <= this.compactedIndex) return index;
-    return Math.max(this.terms.lastAtMost(index, term), this.compactedIndex);
+    return Math.max(this.terms.findConflictByTerm(index, term), this.compactedIndex);
   }
 
   commitTo(index: Index): void {
     if (index <= this.commitIndex) return;
     invariant(index <= this.lastIndex, 'commit is beyond the log', { index, last: this.lastIndex });
     for (let at = this.commitIndex + 1; at <= index; at++)
-      this.unappliedBytes += entryBytes(this.tail.get(at)!);
+      this.unappliedBytes += entryBytes(this.cache.get(at)!);
     this.commitIndex = index;
   }
 
@@ -171,39 +171,39 @@ export class RaftLog {
       delivered: this.deliveredIndex,
     });
     for (let at = this.appliedIndex + 1; at <= index; at++)
-      this.unappliedBytes -= entryBytes(this.tail.get(at)!);
+      this.unappliedBytes -= entryBytes(this.cache.get(at)!);
     this.appliedIndex = index;
-    this.trimMemory();
+    this.trimCache();
   }
 
   /** Entries to save that were not handed out yet; `sequence` names the Ready that carries them. */
   takeUnsaved(sequence: number): Entry[] {
-    if (this.handedIndex === this.lastIndex) return [];
-    const first = this.handedIndex + 1;
+    if (this.inProgressIndex === this.lastIndex) return [];
+    const first = this.inProgressIndex + 1;
     const last = this.lastIndex;
-    this.handed.push({ first, last, lastTerm: this.lastTerm, sequence });
-    this.handedIndex = last;
-    return this.tail.range(first, last);
+    this.inProgress.push({ first, last, lastTerm: this.lastTerm, sequence });
+    this.inProgressIndex = last;
+    return this.cache.range(first, last);
   }
 
   /** The sequence of the newest Ready now known durable, or undefined when the report names none that waits. */
   saved(lastIndex: Index, lastTerm: Term): number | undefined {
-    const position = this.handed.findIndex(
+    const position = this.inProgress.findIndex(
       (batch) => batch.last === lastIndex && batch.lastTerm === lastTerm,
     );
     if (position < 0) return undefined;
-    const { sequence } = this.handed[position]!;
-    this.handed.splice(0, position + 1);
+    const { sequence } = this.inProgress[position]!;
+    this.inProgress.splice(0, position + 1);
     // What a later batch replaces, or what was truncated since, is not durable in its present form.
-    let durable = Math.min(lastIndex, this.handedIndex);
-    for (const batch of this.handed) durable = Math.min(durable, batch.first - 1);
-    if (durable > this.savedIndex) this.savedIndex = durable;
-    this.trimMemory();
+    let durableIndex = Math.min(lastIndex, this.inProgressIndex);
+    for (const batch of this.inProgress) durableIndex = Math.min(durableIndex, batch.first - 1);
+    if (durableIndex > this.savedIndex) this.savedIndex = durableIndex;
+    this.trimCache();
     return sequence;
   }
 
   get hasUnsaved(): boolean {
-    return this.handedIndex < this.lastIndex;
+    return this.inProgressIndex < this.lastIndex;
   }
 
   get hasCommitted(): boolean {
@@ -214,31 +214,31 @@ export class RaftLog {
   takeCommitted(): Entry[] {
     const to = Math.min(this.commitIndex, this.savedIndex);
     if (to <= this.deliveredIndex) return [];
-    const entries = this.tail.range(this.deliveredIndex + 1, to);
+    const entries = this.cache.range(this.deliveredIndex + 1, to);
     this.deliveredIndex = to;
     return entries;
   }
 
   /** Entries that were cut off since the last call: they were never committed. */
-  takeCut(): readonly Entry[] {
-    const { cut } = this;
-    if (cut.length > 0) this.cut = [];
-    return cut;
+  takeTruncated(): readonly Entry[] {
+    const { truncated } = this;
+    if (truncated.length > 0) this.truncated = [];
+    return truncated;
   }
 
   /** Uncommitted entries from `from` on; always in memory. */
   uncommitted(from = this.commitIndex + 1): readonly Entry[] {
-    return from > this.lastIndex ? [] : this.tail.range(from, this.lastIndex);
+    return from > this.lastIndex ? [] : this.cache.range(from, this.lastIndex);
   }
 
   /** An entry not yet applied, or recent. */
   entry(index: Index): Entry | undefined {
-    return this.tail.get(index);
+    return this.cache.get(index);
   }
 
   /** From memory only: `from` >= memoryFirst. */
   batch(from: Index, bytesMax: number): Entry[] {
-    return this.tail.batch(from, bytesMax);
+    return this.cache.batch(from, bytesMax);
   }
 
   compact(index: Index): void {
@@ -250,57 +250,57 @@ export class RaftLog {
     this.compactedTerm = this.term(index)!;
     this.compactedIndex = index;
     this.terms.dropThrough(index, this.lastIndex);
-    while (this.tail.length > 0 && this.tail.first <= index) this.tail.dropFirst();
-    if (this.tail.length === 0) this.tail.restart(this.lastIndex + 1);
+    while (this.cache.length > 0 && this.cache.first <= index) this.cache.dropFirst();
+    if (this.cache.length === 0) this.cache.reset(this.lastIndex + 1);
   }
 
   /** The state is now a snapshot's: a suffix that continues it is kept, any other goes. */
-  restore(mark: SnapshotMark): void {
-    const { index, term } = mark;
+  restore(metadata: SnapshotMetadata): void {
+    const { index, term } = metadata;
     invariant(index >= this.deliveredIndex, 'a snapshot may not take back what was applied', {
       index,
       delivered: this.deliveredIndex,
     });
-    const continues = this.matches(index, term);
-    invariant(continues || index > this.commitIndex, 'a snapshot contradicts the committed log', {
+    const logMatches = this.matches(index, term);
+    invariant(logMatches || index > this.commitIndex, 'a snapshot contradicts the committed log', {
       index,
       term,
     });
-    while (this.configurations.length > 0 && (!continues || this.configurations[0]! <= index))
-      this.configurations.shift();
-    if (continues) this.commitTo(index);
+    while (this.pendingConfigurations.length > 0 && (!logMatches || this.pendingConfigurations[0]! <= index))
+      this.pendingConfigurations.shift();
+    if (logMatches) this.commitTo(index);
     this.compactedIndex = index;
     this.compactedTerm = term;
     this.deliveredIndex = index;
-    if (continues) this.keepAfter(index);
-    else this.startAt(index);
+    if (logMatches) this.keepSuffixAfter(index);
+    else this.resetTo(index);
     this.appliedIndex = index;
     this.savedIndex = Math.max(this.savedIndex, index);
   }
 
-  private keepAfter(index: Index): void {
+  private keepSuffixAfter(index: Index): void {
     this.terms.dropThrough(index, this.lastIndex);
-    while (this.tail.length > 0 && this.tail.first <= index) this.tail.dropFirst();
-    if (this.tail.length === 0) this.tail.restart(this.lastIndex + 1);
+    while (this.cache.length > 0 && this.cache.first <= index) this.cache.dropFirst();
+    if (this.cache.length === 0) this.cache.reset(this.lastIndex + 1);
     // The mark covers everything up to it, so batches that end there or before have nothing left to report.
-    this.handedIndex = Math.max(this.handedIndex, index);
+    this.inProgressIndex = Math.max(this.inProgressIndex, index);
     this.unappliedBytes = 0;
     for (let at = index + 1; at <= this.commitIndex; at++)
-      this.unappliedBytes += entryBytes(this.tail.get(at)!);
+      this.unappliedBytes += entryBytes(this.cache.get(at)!);
   }
 
-  private startAt(index: Index): void {
+  private resetTo(index: Index): void {
     this.terms.dropThrough(this.lastIndex, this.lastIndex);
-    this.tail.restart(index + 1);
+    this.cache.reset(index + 1);
     this.lastIndex = index;
     this.commitIndex = index;
     this.savedIndex = index;
-    this.handedIndex = index;
-    this.handed = [];
+    this.inProgressIndex = index;
+    this.inProgress = [];
     this.unappliedBytes = 0;
   }
 
-  private holds(entry: Entry): boolean {
+  private containsEntry(entry: Entry): boolean {
     return this.matches(entry.index, entry.term);
   }
 
@@ -309,25 +309,26 @@ export class RaftLog {
       index,
       commit: this.commitIndex,
     });
-    this.cut = [...this.cut, ...this.uncommitted(index)];
-    this.tail.truncateFrom(index);
+    this.truncated = [...this.truncated, ...this.uncommitted(index)];
+    this.cache.truncateFrom(index);
     this.terms.truncateFrom(index);
     this.lastIndex = index - 1;
     this.savedIndex = Math.min(this.savedIndex, index - 1);
-    this.handedIndex = Math.min(this.handedIndex, index - 1);
-    while (this.configurations.length > 0 && this.configurations.at(-1)! >= index) this.configurations.pop();
+    this.inProgressIndex = Math.min(this.inProgressIndex, index - 1);
+    while (this.pendingConfigurations.length > 0 && this.pendingConfigurations.at(-1)! >= index)
+      this.pendingConfigurations.pop();
   }
 
-  private trimMemory(): void {
-    const disposable = Math.min(this.appliedIndex, this.savedIndex);
+  private trimCache(): void {
+    const evictableIndex = Math.min(this.appliedIndex, this.savedIndex);
     const { memoryBytesMax } = this.settings;
-    while (this.tail.bytes > memoryBytesMax && this.tail.first <= disposable) this.tail.dropFirst();
+    while (this.cache.bytes > memoryBytesMax && this.cache.first <= evictableIndex) this.cache.dropFirst();
   }
 
-  private recoverTail(start: LogStart): MemoryTail {
-    const tail = new MemoryTail(start.lastIndex + 1 - start.entries.length);
-    invariant(tail.first <= this.appliedIndex + 1, 'entries after the applied one must be in memory', {
-      first: tail.first,
+  private recoverCache(start: RecoveredLog): EntryCache {
+    const cache = new EntryCache(start.lastIndex + 1 - start.entries.length);
+    invariant(cache.first <= this.appliedIndex + 1, 'entries after the applied one must be in memory', {
+      first: cache.first,
       applied: this.appliedIndex,
     });
     for (const entry of start.entries) {
@@ -335,10 +336,10 @@ export class RaftLog {
         index: entry.index,
         term: entry.term,
       });
-      tail.push(entry);
+      cache.push(entry);
       if (entry.kind === 'configuration' && entry.index > this.appliedIndex)
-        this.configurations.push(entry.index);
+        this.pendingConfigurations.push(entry.index);
     }
-    return tail;
+    return cache;
   }
 }

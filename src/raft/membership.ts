@@ -12,7 +12,7 @@
  */
 import { invariant } from '../util/assert.js';
 import { ByteReader, ByteWriter, FormatError } from '../util/bytes.js';
-import { type Configuration, type MemberId, NOBODY } from './message.js';
+import { type Configuration, type MemberId, NO_MEMBER } from './message.js';
 import type { ConfigurationChange } from './ready.js';
 
 export interface MembershipOperation {
@@ -21,7 +21,7 @@ export interface MembershipOperation {
 }
 
 /** What a configuration entry carries. */
-export type MembershipStep =
+export type MembershipChange =
   | { readonly kind: 'simple'; readonly operations: readonly MembershipOperation[] }
   | {
       readonly kind: 'enterJoint';
@@ -34,7 +34,7 @@ export type MembershipStep =
 
 export type MembershipResult =
   | { readonly kind: 'changed'; readonly configuration: Configuration }
-  | { readonly kind: 'refused'; readonly why: string };
+  | { readonly kind: 'refused'; readonly reason: string };
 
 export const emptyConfiguration: Configuration = {
   voters: [],
@@ -44,7 +44,7 @@ export const emptyConfiguration: Configuration = {
   autoLeave: false,
 };
 
-export function aloneWith(id: MemberId): Configuration {
+export function singleVoterConfiguration(id: MemberId): Configuration {
   return { ...emptyConfiguration, voters: [id] };
 }
 
@@ -68,43 +68,46 @@ export function votersOf(configuration: Configuration): MemberId[] {
   return sorted(new Set([...configuration.voters, ...configuration.votersOutgoing]));
 }
 
-export function changeMembership(configuration: Configuration, step: MembershipStep): MembershipResult {
+export function applyMembershipChange(
+  configuration: Configuration,
+  step: MembershipChange,
+): MembershipResult {
   switch (step.kind) {
     case 'simple':
-      return changeSimply(configuration, step.operations);
+      return applySimpleChange(configuration, step.operations);
     case 'enterJoint':
       return enterJoint(configuration, step.operations, step.autoLeave);
     case 'leaveJoint':
       return leaveJoint(configuration);
     case 'alone':
-      return { kind: 'changed', configuration: aloneWith(step.id) };
+      return { kind: 'changed', configuration: singleVoterConfiguration(step.id) };
   }
 }
 
 /** Translates a requested change into the step that does it; refuses what could not be applied. An empty one leaves a joint configuration. */
-export function planMembership(
+export function planMembershipChange(
   configuration: Configuration,
   change: ConfigurationChange,
 ):
-  | { readonly kind: 'planned'; readonly step: MembershipStep }
-  | { readonly kind: 'refused'; readonly why: string } {
-  const operations = operationsOf(change);
-  const step = stepFor(configuration, operations, change.transition);
-  const result = changeMembership(configuration, step);
+  | { readonly kind: 'planned'; readonly step: MembershipChange }
+  | { readonly kind: 'refused'; readonly reason: string } {
+  const operations = toOperations(change);
+  const step = chooseMembershipChange(configuration, operations, change.transition);
+  const result = applyMembershipChange(configuration, step);
   return result.kind === 'refused' ? result : { kind: 'planned', step };
 }
 
 /** The configuration after a configuration entry's data, at the one place in the log where it stands. */
-export function configurationAfter(configuration: Configuration, data: Uint8Array): Configuration {
-  const result = changeMembership(configuration, decodeMembershipStep(data));
+export function applyConfigurationEntry(configuration: Configuration, data: Uint8Array): Configuration {
+  const result = applyMembershipChange(configuration, decodeMembershipChange(data));
   invariant(result.kind === 'changed', 'a configuration entry does not fit its place', {
-    why: result.kind === 'refused' ? result.why : '',
+    why: result.kind === 'refused' ? result.reason : '',
     configuration,
   });
   return result.configuration;
 }
 
-function operationsOf(change: ConfigurationChange): MembershipOperation[] {
+function toOperations(change: ConfigurationChange): MembershipOperation[] {
   return [
     ...change.add.map((id) => ({ kind: 'voter' as const, id })),
     ...change.addLearners.map((id) => ({ kind: 'learner' as const, id })),
@@ -112,33 +115,33 @@ function operationsOf(change: ConfigurationChange): MembershipOperation[] {
   ];
 }
 
-function stepFor(
+function chooseMembershipChange(
   configuration: Configuration,
   operations: readonly MembershipOperation[],
   transition: ConfigurationChange['transition'],
-): MembershipStep {
-  const simple: MembershipStep = { kind: 'simple', operations };
+): MembershipChange {
+  const simple: MembershipChange = { kind: 'simple', operations };
   if (transition === 'confirm') return simple;
   if (operations.length === 0 && (transition === 'auto' || isJoint(configuration)))
     return { kind: 'leaveJoint' };
-  if (transition === 'auto' && changeMembership(configuration, simple).kind === 'changed') return simple;
+  if (transition === 'auto' && applyMembershipChange(configuration, simple).kind === 'changed') return simple;
   return { kind: 'enterJoint', operations, autoLeave: transition !== 'jointExplicit' };
 }
 
-function changeSimply(
+function applySimpleChange(
   configuration: Configuration,
   operations: readonly MembershipOperation[],
 ): MembershipResult {
-  if (isJoint(configuration)) return refused('a simple change is not possible in a joint configuration');
-  const draft = new Draft(configuration);
-  draft.applyAll(operations);
-  if (draft.voters.size === 0) return refused('no voter would be left');
+  if (isJoint(configuration)) return rejected('a simple change is not possible in a joint configuration');
+  const builder = new ConfigurationBuilder(configuration);
+  builder.applyAll(operations);
+  if (builder.voters.size === 0) return rejected('no voter would be left');
   const before = new Set(configuration.voters);
   let changes = 0;
-  for (const id of draft.voters) if (!before.has(id)) changes++;
-  for (const id of before) if (!draft.voters.has(id)) changes++;
-  if (changes > 1) return refused('more than one voter would change without a joint configuration');
-  return { kind: 'changed', configuration: draft.finish(false) };
+  for (const id of builder.voters) if (!before.has(id)) changes++;
+  for (const id of before) if (!builder.voters.has(id)) changes++;
+  if (changes > 1) return rejected('more than one voter would change without a joint configuration');
+  return { kind: 'changed', configuration: builder.finish(false) };
 }
 
 function enterJoint(
@@ -146,16 +149,17 @@ function enterJoint(
   operations: readonly MembershipOperation[],
   autoLeave: boolean,
 ): MembershipResult {
-  if (isJoint(configuration)) return refused('the configuration is joint already');
-  if (configuration.voters.length === 0) return refused('a configuration without voters cannot become joint');
-  const draft = new Draft({ ...configuration, votersOutgoing: configuration.voters });
-  draft.applyAll(operations);
-  if (draft.voters.size === 0) return refused('no voter would be left');
-  return { kind: 'changed', configuration: draft.finish(autoLeave) };
+  if (isJoint(configuration)) return rejected('the configuration is joint already');
+  if (configuration.voters.length === 0)
+    return rejected('a configuration without voters cannot become joint');
+  const builder = new ConfigurationBuilder({ ...configuration, votersOutgoing: configuration.voters });
+  builder.applyAll(operations);
+  if (builder.voters.size === 0) return rejected('no voter would be left');
+  return { kind: 'changed', configuration: builder.finish(autoLeave) };
 }
 
 function leaveJoint(configuration: Configuration): MembershipResult {
-  if (!isJoint(configuration)) return refused('the configuration is not joint');
+  if (!isJoint(configuration)) return rejected('the configuration is not joint');
   const { voters, learners, learnersNext } = configuration;
   return {
     kind: 'changed',
@@ -169,8 +173,8 @@ function leaveJoint(configuration: Configuration): MembershipResult {
   };
 }
 
-function refused(why: string): MembershipResult {
-  return { kind: 'refused', why };
+function rejected(reason: string): MembershipResult {
+  return { kind: 'refused', reason };
 }
 
 function sorted(ids: Iterable<MemberId>): MemberId[] {
@@ -178,7 +182,7 @@ function sorted(ids: Iterable<MemberId>): MemberId[] {
 }
 
 /** A configuration being changed; `votersOutgoing` stays as it is. */
-class Draft {
+class ConfigurationBuilder {
   readonly voters: Set<MemberId>;
   private readonly learners: Set<MemberId>;
   private readonly learnersNext: Set<MemberId>;
@@ -193,7 +197,7 @@ class Draft {
 
   applyAll(operations: readonly MembershipOperation[]): void {
     for (const { kind, id } of operations) {
-      if (id === NOBODY) continue;
+      if (id === NO_MEMBER) continue;
       if (kind === 'learner' && this.learners.has(id)) continue;
       this.remove(id);
       if (kind === 'voter') this.voters.add(id);
@@ -225,12 +229,12 @@ class Draft {
 }
 
 const formatVersion = 1;
-const stepCodes = ['simple', 'enterJoint', 'leaveJoint', 'alone'] as const;
+const changeCodes = ['simple', 'enterJoint', 'leaveJoint', 'alone'] as const;
 const operationCodes = ['voter', 'learner', 'remove'] as const;
 
-export function encodeMembershipStep(step: MembershipStep): Buffer {
+export function encodeMembershipChange(step: MembershipChange): Buffer {
   const writer = new ByteWriter(32);
-  writer.u8(formatVersion).u8(stepCodes.indexOf(step.kind));
+  writer.u8(formatVersion).u8(changeCodes.indexOf(step.kind));
   if (step.kind === 'leaveJoint') return writer.finish();
   if (step.kind === 'alone') return writer.varint(step.id).finish();
   writer.u8(step.kind === 'enterJoint' && step.autoLeave ? 1 : 0).varint(step.operations.length);
@@ -238,10 +242,10 @@ export function encodeMembershipStep(step: MembershipStep): Buffer {
   return writer.finish();
 }
 
-export function decodeMembershipStep(data: Uint8Array): MembershipStep {
+export function decodeMembershipChange(data: Uint8Array): MembershipChange {
   const reader = new ByteReader(data);
   if (reader.u8() !== formatVersion) throw new FormatError('unknown version of a configuration entry');
-  const kind = stepCodes[reader.u8()];
+  const kind = changeCodes[reader.u8()];
   if (kind === undefined) throw new FormatError('unknown kind of configuration entry');
   if (kind === 'leaveJoint') return { kind };
   if (kind === 'alone') return { kind, id: reader.varint() };

@@ -9,7 +9,7 @@ export type Term = number;
 /** 1-based; 0 is "before the first entry". */
 export type Index = number;
 
-export const NOBODY: MemberId = 0;
+export const NO_MEMBER: MemberId = 0;
 
 export interface Entry {
   readonly index: Index;
@@ -37,7 +37,7 @@ export interface Configuration {
   readonly autoLeave: boolean;
 }
 
-export interface SnapshotMark {
+export interface SnapshotMetadata {
   readonly index: Index;
   readonly term: Term;
   readonly configuration: Configuration;
@@ -84,18 +84,18 @@ export type Message = Envelope &
         /** The leader's monotonic clock at sending; echoed. Counts the lease. */
         readonly sentAtMs: number;
         /** The last heartbeat for a while: nothing is going on, and the follower should sleep until another message comes. */
-        readonly sleep: boolean;
+        readonly quiesce: boolean;
       }
     | {
         readonly kind: 'heartbeatReply';
         readonly readRound: number;
         readonly sentAtMs: number;
         /** The follower sleeps now. */
-        readonly asleep: boolean;
+        readonly quiesced: boolean;
       }
     /** Sent by a follower that was woken by another which misses the leader: the leader should send a heartbeat. */
     | { readonly kind: 'wake' }
-    | { readonly kind: 'snapshot'; readonly mark: SnapshotMark }
+    | { readonly kind: 'snapshot'; readonly metadata: SnapshotMetadata }
     | { readonly kind: 'timeoutNow' }
     /** A follower asks the leader for a read index; `context` is unique per attempt. */
     | { readonly kind: 'readIndex'; readonly context: number }

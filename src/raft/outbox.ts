@@ -11,9 +11,9 @@ export class Outbox {
   messagesAfterSave: Message[] = [];
   reads: ReadState[] = [];
   loads: EntryLoad[] = [];
-  snapshotsWanted: MemberId[] = [];
+  snapshotsNeeded: MemberId[] = [];
   /** See Ready. */
-  forgottenIndex: Index = 0;
+  lostAckedIndex: Index = 0;
   conflictIndex: Index = 0;
 
   get isEmpty(): boolean {
@@ -22,8 +22,8 @@ export class Outbox {
       this.messagesAfterSave.length === 0 &&
       this.reads.length === 0 &&
       this.loads.length === 0 &&
-      this.snapshotsWanted.length === 0 &&
-      this.forgottenIndex === 0 &&
+      this.snapshotsNeeded.length === 0 &&
+      this.lostAckedIndex === 0 &&
       this.conflictIndex === 0
     );
   }
@@ -35,19 +35,19 @@ export class Outbox {
     | 'messagesAfterSave'
     | 'reads'
     | 'loads'
-    | 'snapshotsWanted'
-    | 'forgottenIndex'
+    | 'snapshotsNeeded'
+    | 'lostAckedIndex'
     | 'conflictIndex'
   > {
-    const { messages, messagesAfterSave, reads, loads, snapshotsWanted, forgottenIndex, conflictIndex } =
+    const { messages, messagesAfterSave, reads, loads, snapshotsNeeded, lostAckedIndex, conflictIndex } =
       this;
     this.messages = [];
     this.messagesAfterSave = [];
     this.reads = [];
     this.loads = [];
-    this.snapshotsWanted = [];
-    this.forgottenIndex = 0;
+    this.snapshotsNeeded = [];
+    this.lostAckedIndex = 0;
     this.conflictIndex = 0;
-    return { messages, messagesAfterSave, reads, loads, snapshotsWanted, forgottenIndex, conflictIndex };
+    return { messages, messagesAfterSave, reads, loads, snapshotsNeeded, lostAckedIndex, conflictIndex };
   }
 }

@@ -9,7 +9,7 @@
  * Left out: what to send; replication.ts does that.
  */
 import { invariant } from '../util/assert.js';
-import { AnswerTimes } from './ack-latency.js';
+import { AckLatency } from './ack-latency.js';
 import type { Index, MemberId } from './message.js';
 
 const NEVER = Number.NEGATIVE_INFINITY;
@@ -30,9 +30,9 @@ export class Progress {
   match: Index = 0;
   next: Index;
   /** A probe is on its way, or a load failed: wait for the follower's next sign of life. */
-  waiting = false;
+  paused = false;
   /** The follower lives and lacks entries: ask, with an empty append, whether what was sent ever arrived. */
-  doubtful = false;
+  needsProbe = false;
   /** First entry of the load under way; 0: none. */
   loadingFrom: Index = 0;
   /** The largest commit index that the follower was sent, by a heartbeat or with entries that it covers. */
@@ -46,15 +46,15 @@ export class Progress {
   private heartbeatCommit: Index = 0;
   /** The follower's node seems to be gone; the group may sleep without it. */
   down = false;
-  readonly answers = new AnswerTimes();
+  readonly ackLatency = new AckLatency();
   /** Sending time of the newest heartbeat that put it to sleep; -Infinity: it is awake, as far as is known. */
-  private asleepAtMs = NEVER;
+  private quiescedAtMs = NEVER;
   /** When the wait for answers began. It counts as contact for check-quorum, never for a lease. */
-  private waitedSinceMs: number;
+  private waitingSinceMs: number;
   /** Appends on their way, oldest first: the last entry of each, and its bytes. Numbers, for objects would grow old here. */
-  private flightIndexes: Index[] = [];
-  private flightBytes: number[] = [];
-  private flightsDone = 0;
+  private inflightIndexes: Index[] = [];
+  private inflightSizes: number[] = [];
+  private inflightStart = 0;
   private inflightBytes = 0;
 
   constructor(
@@ -63,11 +63,11 @@ export class Progress {
     nowMs: number,
   ) {
     this.next = next;
-    this.waitedSinceMs = nowMs;
+    this.waitingSinceMs = nowMs;
   }
 
   get activeAtMs(): number {
-    return Math.max(this.waitedSinceMs, this.ackedSentAtMs);
+    return Math.max(this.waitingSinceMs, this.ackedSentAtMs);
   }
 
   /** Whether it has everything up to `lastIndex`, and knows that to be committed. */
@@ -76,55 +76,55 @@ export class Progress {
   }
 
   /** Whether a heartbeat sent at `sinceMs` or later put it to sleep. */
-  sleepsSince(sinceMs: number): boolean {
-    return this.asleepAtMs >= sinceMs;
+  isQuiescedSince(sinceMs: number): boolean {
+    return this.quiescedAtMs >= sinceMs;
   }
 
   /** Restarts the wait for answers after a sleep, in which it was asked nothing. */
-  waitFrom(nowMs: number): void {
-    this.waitedSinceMs = nowMs;
-    this.asleepAtMs = NEVER;
+  restartReplyTimer(nowMs: number): void {
+    this.waitingSinceMs = nowMs;
+    this.quiescedAtMs = NEVER;
   }
 
-  windowFull(bytesMax: number): boolean {
+  isWindowFull(bytesMax: number): boolean {
     return this.inflightBytes >= bytesMax;
   }
 
   /** Whether it has answered the newest heartbeat. */
-  get hasAnswered(): boolean {
+  get hasAckedLastHeartbeat(): boolean {
     return this.ackedSentAtMs > NEVER && this.ackedSentAtMs >= this.heartbeatAtMs;
   }
 
   /** Answers are matched by send time, so of several heartbeats in one millisecond only the first is remembered. */
-  heartbeatSent(nowMs: number, commit: Index): void {
+  onHeartbeatSent(nowMs: number, commit: Index): void {
     this.commitSent = Math.max(this.commitSent, commit);
     if (nowMs === this.heartbeatAtMs) return;
     this.heartbeatAtMs = nowMs;
     this.heartbeatCommit = commit;
   }
 
-  heartbeatAnswered(sentAtMs: number, asleep: boolean): void {
+  onHeartbeatReply(sentAtMs: number, quiesced: boolean): void {
     this.ackedSentAtMs = Math.max(this.ackedSentAtMs, sentAtMs);
-    if (sentAtMs >= this.asleepAtMs) this.asleepAtMs = asleep ? sentAtMs : NEVER;
+    if (sentAtMs >= this.quiescedAtMs) this.quiescedAtMs = quiesced ? sentAtMs : NEVER;
     if (sentAtMs === this.heartbeatAtMs) this.knownCommit = Math.max(this.knownCommit, this.heartbeatCommit);
   }
 
   /** Entries up to `lastIndex` went out. */
-  sent(lastIndex: Index, bytes: number): void {
+  sentEntries(lastIndex: Index, bytes: number): void {
     if (this.state === 'probe') {
-      this.waiting = true;
+      this.paused = true;
       return;
     }
     this.next = lastIndex + 1;
-    this.flightIndexes.push(lastIndex);
-    this.flightBytes.push(bytes);
+    this.inflightIndexes.push(lastIndex);
+    this.inflightSizes.push(bytes);
     this.inflightBytes += bytes;
   }
 
   /** The follower's log matches up to `index`. True when that was not known. */
-  accepted(index: Index): boolean {
-    if (this.state === 'replicate') this.land(index);
-    if (this.state !== 'snapshot') this.waiting = false;
+  maybeUpdate(index: Index): boolean {
+    if (this.state === 'replicate') this.freeInflightsUpTo(index);
+    if (this.state !== 'snapshot') this.paused = false;
     if (index <= this.match) return false;
     this.match = index;
     this.next = Math.max(this.next, index + 1);
@@ -132,55 +132,55 @@ export class Progress {
   }
 
   /**
-   * The follower refused an append that followed `refused`; its log may match up to `hint`. False for a stale reply: one
+   * The follower refused an append that followed `rejectedIndex`; its log may match up to `hint`. False for a stale reply: one
    * about entries that are known to match by now, or about a probe that is not the last one.
    */
-  rejected(refused: Index, hint: Index): boolean {
-    if (this.state === 'snapshot' || refused <= this.match) return false;
+  maybeDecrementTo(rejectedIndex: Index, hint: Index): boolean {
+    if (this.state === 'snapshot' || rejectedIndex <= this.match) return false;
     if (this.state === 'replicate') {
-      this.probe();
+      this.becomeProbe();
       return true;
     }
-    if (this.next - 1 !== refused) return false;
-    this.next = Math.max(Math.min(refused, hint + 1), this.match + 1);
-    this.waiting = false;
+    if (this.next - 1 !== rejectedIndex) return false;
+    this.next = Math.max(Math.min(rejectedIndex, hint + 1), this.match + 1);
+    this.paused = false;
     return true;
   }
 
-  probe(next: Index = this.match + 1): void {
-    this.reset('probe');
+  becomeProbe(next: Index = this.match + 1): void {
+    this.resetState('probe');
     this.next = Math.max(next, this.match + 1);
   }
 
-  replicate(): void {
-    this.reset('replicate');
+  becomeReplicate(): void {
+    this.resetState('replicate');
     this.next = this.match + 1;
   }
 
-  snapshot(): void {
-    this.reset('snapshot');
+  becomeSnapshot(): void {
+    this.resetState('snapshot');
   }
 
-  private reset(state: ProgressState): void {
+  private resetState(state: ProgressState): void {
     this.state = state;
-    this.waiting = false;
-    this.doubtful = false;
+    this.paused = false;
+    this.needsProbe = false;
     this.loadingFrom = 0;
-    this.flightIndexes = [];
-    this.flightBytes = [];
-    this.flightsDone = 0;
+    this.inflightIndexes = [];
+    this.inflightSizes = [];
+    this.inflightStart = 0;
     this.inflightBytes = 0;
-    this.answers.forget();
+    this.ackLatency.cancelSample();
     invariant(this.match < this.next, 'next must stay above match', { match: this.match, next: this.next });
   }
 
-  private land(index: Index): void {
-    const { flightIndexes, flightBytes } = this;
-    while (this.flightsDone < flightIndexes.length && flightIndexes[this.flightsDone]! <= index)
-      this.inflightBytes -= flightBytes[this.flightsDone++]!;
-    if (this.flightsDone < 32 || this.flightsDone * 2 < flightIndexes.length) return;
-    this.flightIndexes = flightIndexes.slice(this.flightsDone);
-    this.flightBytes = flightBytes.slice(this.flightsDone);
-    this.flightsDone = 0;
+  private freeInflightsUpTo(index: Index): void {
+    const { inflightIndexes, inflightSizes } = this;
+    while (this.inflightStart < inflightIndexes.length && inflightIndexes[this.inflightStart]! <= index)
+      this.inflightBytes -= inflightSizes[this.inflightStart++]!;
+    if (this.inflightStart < 32 || this.inflightStart * 2 < inflightIndexes.length) return;
+    this.inflightIndexes = inflightIndexes.slice(this.inflightStart);
+    this.inflightSizes = inflightSizes.slice(this.inflightStart);
+    this.inflightStart = 0;
   }
 }

@@ -10,55 +10,56 @@ import { isJoint } from './membership.js';
 import type { Message } from './message.js';
 import { quorumValue } from './quorum.js';
 import type { Replication } from './replication.js';
-import type { State } from './state.js';
+import type { RaftState } from './state.js';
 
 const NEVER = Number.POSITIVE_INFINITY;
 
-export class Rest {
-  asleep = false;
+export class Quiescence {
+  quiesced = false;
   /** Since when all heartbeats have asked for sleep. */
-  private sleepOfferedSinceMs = NEVER;
-  private usedAtMs: number;
+  private quiesceRequestedAtMs = NEVER;
+  private lastActivityMs: number;
 
   constructor(
-    private readonly state: State,
+    private readonly state: RaftState,
     private readonly replication: Replication,
   ) {
-    this.usedAtMs = state.nowMs;
+    this.lastActivityMs = state.nowMs;
   }
 
   /** Whether heartbeats ask the followers to sleep. */
-  get offersSleep(): boolean {
-    return this.sleepOfferedSinceMs !== NEVER;
+  get isQuiesceRequested(): boolean {
+    return this.quiesceRequestedAtMs !== NEVER;
   }
 
   /** True when a sleep, or the way to it, was called off: then a heartbeat must follow. */
-  use(): boolean {
+  recordActivity(): boolean {
     const { nowMs } = this.state;
-    this.usedAtMs = nowMs;
-    if (!this.offersSleep) return false;
-    this.asleep = false;
-    this.sleepOfferedSinceMs = NEVER;
-    for (const progress of this.replication.all) progress.waitFrom(nowMs);
+    this.lastActivityMs = nowMs;
+    if (!this.isQuiesceRequested) return false;
+    this.quiesced = false;
+    this.quiesceRequestedAtMs = NEVER;
+    for (const progress of this.replication.all) progress.restartReplyTimer(nowMs);
     return true;
   }
 
   /** Called before each heartbeat that the timer asks for. */
   beforeHeartbeat(busy: boolean): void {
     const { nowMs, settings } = this.state;
-    if (!this.isIdle(busy) || nowMs - this.usedAtMs < settings.quiesceAfterMs)
-      this.sleepOfferedSinceMs = NEVER;
-    else if (!this.offersSleep) this.sleepOfferedSinceMs = nowMs;
+    if (!this.isIdle(busy) || nowMs - this.lastActivityMs < settings.quiesceAfterMs)
+      this.quiesceRequestedAtMs = NEVER;
+    else if (!this.isQuiesceRequested) this.quiesceRequestedAtMs = nowMs;
   }
 
-  fallAsleepWhenAllDo(busy: boolean): void {
-    if (!this.offersSleep || this.asleep || !this.isIdle(busy)) return;
+  maybeQuiesce(busy: boolean): void {
+    if (!this.isQuiesceRequested || this.quiesced || !this.isIdle(busy)) return;
     const { all, peers } = this.replication;
-    for (const progress of all) if (!progress.down && !progress.sleepsSince(this.sleepOfferedSinceMs)) return;
+    for (const progress of all)
+      if (!progress.down && !progress.isQuiescedSince(this.quiesceRequestedAtMs)) return;
     const { configuration, id: self } = this.state;
-    const sleeps = (id: number): boolean =>
-      id === self || peers.get(id)?.sleepsSince(this.sleepOfferedSinceMs) === true;
-    this.asleep = quorumValue(configuration, (id) => (sleeps(id) ? 1 : 0)) === 1;
+    const isQuiesced = (id: number): boolean =>
+      id === self || peers.get(id)?.isQuiescedSince(this.quiesceRequestedAtMs) === true;
+    this.quiesced = quorumValue(configuration, (id) => (isQuiesced(id) ? 1 : 0)) === 1;
   }
 
   /** Whether there is nothing to do, and nothing that a follower still lacks. */
@@ -73,7 +74,7 @@ export class Rest {
 }
 
 /** Whether the message is about sleep. Only such messages wake no member. */
-export function speaksOfSleep(message: Message): boolean {
-  if (message.kind === 'heartbeat') return message.sleep;
-  return message.kind === 'heartbeatReply' && message.asleep;
+export function isQuiesceMessage(message: Message): boolean {
+  if (message.kind === 'heartbeat') return message.quiesce;
+  return message.kind === 'heartbeatReply' && message.quiesced;
 }

@@ -14,13 +14,14 @@ type Voters = Pick<Configuration, 'voters' | 'votersOutgoing'>;
 export function majorityValue(voters: readonly MemberId[], valueFor: (id: MemberId) => number): number {
   if (voters.length === 0) return Number.POSITIVE_INFINITY;
   if (voters.length === 1) return valueFor(voters[0]!);
-  if (voters.length === 3) return middle(valueFor(voters[0]!), valueFor(voters[1]!), valueFor(voters[2]!));
+  if (voters.length === 3)
+    return medianOfThree(valueFor(voters[0]!), valueFor(voters[1]!), valueFor(voters[2]!));
   const values = voters.map(valueFor).sort((a, b) => a - b);
   return values[voters.length - (Math.floor(voters.length / 2) + 1)]!;
 }
 
 /** The middle of three numbers, without an array: it is needed for every acknowledgement of every group. */
-function middle(a: number, b: number, c: number): number {
+function medianOfThree(a: number, b: number, c: number): number {
   return Math.max(Math.min(a, b), Math.min(Math.max(a, b), c));
 }
 

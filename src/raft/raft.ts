@@ -11,20 +11,20 @@
 import { invariant } from '../util/assert.js';
 import { Candidate } from './candidate.js';
 import { Follower } from './follower.js';
-import { Saves } from './hard-state-tracker.js';
+import { HardStateTracker } from './hard-state-tracker.js';
 import { type ConfigurationResult, Leader } from './leader.js';
-import { configurationAfter, membersOf } from './membership.js';
+import { applyConfigurationEntry, membersOf } from './membership.js';
 import {
   type Entry,
   type Index,
   type MemberId,
   type Message,
-  NOBODY,
-  type SnapshotMark,
+  NO_MEMBER,
+  type SnapshotMetadata,
   type Term,
 } from './message.js';
 import type { PeerProgress } from './progress.js';
-import { speaksOfSleep } from './quiescence.js';
+import { isQuiesceMessage } from './quiescence.js';
 import type {
   ConfigurationChange,
   ProposeResult,
@@ -33,27 +33,27 @@ import type {
   RaftStatus,
   Ready,
 } from './ready.js';
-import { Shown } from './soft-state.js';
-import { answerStale } from './stale-term.js';
-import { type Departure, State } from './state.js';
-import { aloneStep, countsAlone } from './unsafe-recovery.js';
-import { answerVote, refuseVote } from './vote.js';
+import { SoftState } from './soft-state.js';
+import { rejectStaleMessage } from './stale-term.js';
+import { RaftState, type RoleTransition } from './state.js';
+import { encodeSingleVoterChange, tryBecomeSoleVoter } from './unsafe-recovery.js';
+import { handleVoteRequest, rejectVote } from './vote.js';
 import { VoteGuard } from './vote-guard.js';
 
 type VoteRequest = Extract<Message, { kind: 'vote' | 'preVote' }>;
 
 export class Raft implements RaftCore {
-  private readonly state: State;
+  private readonly state: RaftState;
   private role: Follower | Candidate | Leader;
-  private readonly saves: Saves;
+  private readonly hardStateTracker: HardStateTracker;
   private sequence = 0;
-  private readonly shown: Shown;
+  private readonly softState: SoftState;
 
   constructor(options: RaftOptions) {
-    this.state = new State(options);
+    this.state = new RaftState(options);
     this.role = new Follower(this.state);
-    this.saves = new Saves(this.state, options.hardState);
-    this.shown = new Shown(this.state.term);
+    this.hardStateTracker = new HardStateTracker(this.state, options.hardState);
+    this.softState = new SoftState(this.state.term);
   }
 
   get status(): RaftStatus {
@@ -66,10 +66,10 @@ export class Raft implements RaftCore {
       lastIndex: log.lastIndex,
       commitIndex: log.commitIndex,
       appliedIndex: log.appliedIndex,
-      transferringTo: this.role.kind === 'leader' ? this.role.transfer.to : NOBODY,
-      replacesLost: this.role.kind === 'leader' && this.role.replacesLost,
+      transferringTo: this.role.kind === 'leader' ? this.role.transfer.to : NO_MEMBER,
+      isFailover: this.role.kind === 'leader' && this.role.isFailover,
       configuration,
-      asleep: this.role.asleep,
+      quiesced: this.role.quiesced,
       configurationIndex,
     };
   }
@@ -94,7 +94,7 @@ export class Raft implements RaftCore {
   /** The other members' progress; empty unless this member leads. */
   get peers(): readonly PeerProgress[] {
     if (this.role.kind !== 'leader') return [];
-    return this.role.replication.known(membersOf(this.state.configuration));
+    return this.role.replication.progressSummaries(membersOf(this.state.configuration));
   }
 
   get nextTickMs(): number {
@@ -102,52 +102,52 @@ export class Raft implements RaftCore {
   }
 
   tick(nowMs: number): void {
-    this.state.observe(nowMs);
-    this.depart(this.role.tick());
+    this.state.advanceClock(nowMs);
+    this.applyTransition(this.role.tick());
   }
 
   /** The rule of terms, before any role sees the message. */
   step(message: Message, nowMs: number): void {
     const { state } = this;
-    state.observe(nowMs);
+    state.advanceClock(nowMs);
     if (message.to !== state.id) return;
     if (message.kind === 'vote' || message.kind === 'preVote') this.stepVoteRequest(message);
-    else if (message.term < state.term) answerStale(state, message);
-    else this.stepCurrent(message);
+    else if (message.term < state.term) rejectStaleMessage(state, message);
+    else this.stepCurrentOrNewerTerm(message);
   }
 
   propose(data: Buffer, nowMs: number): ProposeResult {
-    this.state.observe(nowMs);
-    if (this.role.kind !== 'leader') return { kind: 'refused', why: 'notLeader' };
+    this.state.advanceClock(nowMs);
+    if (this.role.kind !== 'leader') return { kind: 'refused', reason: 'notLeader' };
     return this.role.propose(data);
   }
 
   proposeConfiguration(change: ConfigurationChange, nowMs: number): ConfigurationResult {
-    this.state.observe(nowMs);
-    if (this.role.kind !== 'leader') return { kind: 'refused', why: 'notLeader' };
+    this.state.advanceClock(nowMs);
+    if (this.role.kind !== 'leader') return { kind: 'refused', reason: 'notLeader' };
     return this.role.proposeConfiguration(change);
   }
 
   readIndex(context: number, nowMs: number): void {
-    this.state.observe(nowMs);
+    this.state.advanceClock(nowMs);
     this.role.readIndex(context);
   }
 
   transferLeadership(to: MemberId, nowMs: number): boolean {
-    this.state.observe(nowMs);
+    this.state.advanceClock(nowMs);
     return this.role.kind === 'leader' && this.role.transferTo(to);
   }
 
   /** Campaigns. Under a promise it waits for the promise's end, and not for the election timer's. */
   campaign(nowMs: number): void {
     const { state } = this;
-    state.observe(nowMs);
+    state.advanceClock(nowMs);
     if (this.role.kind === 'leader' || !state.isVoter) return;
     if (state.leasePromise.forbids(state.id, nowMs)) {
       state.electionDueMs = Math.min(state.electionDueMs, state.leasePromise.untilMs);
       return;
     }
-    this.depart({ kind: 'campaign', stage: 'preVote', transfer: false });
+    this.applyTransition({ kind: 'campaign', stage: 'preVote', transfer: false });
   }
 
   /** True while this member's vote is restricted (vote-guard.ts). */
@@ -157,32 +157,32 @@ export class Raft implements RaftCore {
 
   /** Called when the disk may have been rolled back. A leader, or a follower that sleeps, has nothing to catch up with. */
   guardVote(): void {
-    if (this.role.kind !== 'leader' && !this.role.asleep)
+    if (this.role.kind !== 'leader' && !this.role.quiesced)
       this.state.voteGuard ??= new VoteGuard(this.state.id);
   }
 
-  goOnAlone(nowMs: number): void {
-    this.state.observe(nowMs);
-    if (this.kind === 'leader' || !countsAlone(this.state)) return;
+  forceSingleVoter(nowMs: number): void {
+    this.state.advanceClock(nowMs);
+    if (this.kind === 'leader' || !tryBecomeSoleVoter(this.state)) return;
     this.state.voteGuard = undefined;
-    this.depart({ kind: 'campaign', stage: 'vote', transfer: false });
-    if (this.role.kind === 'leader') this.role.appendConfiguration(aloneStep(this.state.id));
+    this.applyTransition({ kind: 'campaign', stage: 'vote', transfer: false });
+    if (this.role.kind === 'leader') this.role.appendConfiguration(encodeSingleVoterChange(this.state.id));
   }
 
   ready(): Ready | undefined {
     this.role.flush();
     const { log, outbox, term, leader } = this.state;
-    const status = this.shown.isNews(this.role.kind, term, leader) ? this.status : undefined;
-    const hasRecords = this.saves.changed || log.hasUnsaved;
+    const status = this.softState.hasChanged(this.role.kind, term, leader) ? this.status : undefined;
+    const hasRecords = this.hardStateTracker.changed || log.hasUnsaved;
     if (status === undefined && !hasRecords && !log.hasCommitted && outbox.isEmpty) return undefined;
     this.sequence++;
     const entries = log.takeUnsaved(this.sequence);
-    const { messages, messagesAfterSave, reads, loads, snapshotsWanted, forgottenIndex, conflictIndex } =
+    const { messages, messagesAfterSave, reads, loads, snapshotsNeeded, lostAckedIndex, conflictIndex } =
       outbox.take();
     const committed = log.takeCommitted();
     const committedConfiguration = committed.some(({ kind }) => kind === 'configuration');
-    const brings = { entries: entries.length > 0, messagesAfterSave, committedConfiguration };
-    const { hardState, mustSync } = this.saves.take(this.sequence, brings);
+    const contents = { entries: entries.length > 0, messagesAfterSave, committedConfiguration };
+    const { hardState, mustSync } = this.hardStateTracker.take(this.sequence, contents);
     return {
       hardState,
       mustSync,
@@ -190,11 +190,11 @@ export class Raft implements RaftCore {
       messages,
       messagesAfterSave,
       committed,
-      cut: log.takeCut(),
+      truncated: log.takeTruncated(),
       reads,
       loads,
-      snapshotsWanted,
-      forgottenIndex,
+      snapshotsNeeded,
+      lostAckedIndex,
       conflictIndex,
       status,
     };
@@ -203,95 +203,95 @@ export class Raft implements RaftCore {
   saved(lastIndex: Index, lastTerm: Term): void {
     const sequence = this.state.log.saved(lastIndex, lastTerm);
     if (sequence === undefined) return;
-    this.saves.durable(sequence);
-    if (this.role.kind === 'leader') this.role.saved();
+    this.hardStateTracker.markDurable(sequence);
+    if (this.role.kind === 'leader') this.role.onSaved();
   }
 
   /** Entries up to `index` are applied; configurations take effect here. */
   applied(index: Index): void {
     const { state } = this;
-    const { configurations } = state.log;
+    const { pendingConfigurations } = state.log;
     let changed = false;
-    while (configurations.length > 0 && configurations[0]! <= index) {
-      state.configurationIndex = configurations.shift()!;
+    while (pendingConfigurations.length > 0 && pendingConfigurations[0]! <= index) {
+      state.configurationIndex = pendingConfigurations.shift()!;
       const entry = state.log.entry(state.configurationIndex)!;
-      state.configuration = configurationAfter(state.configuration, entry.data);
+      state.configuration = applyConfigurationEntry(state.configuration, entry.data);
       changed = true;
     }
     state.log.appliedTo(index);
     if (this.role.kind !== 'leader') return;
-    if (changed) this.role.configured();
-    this.role.leaveJointWhenDue();
+    if (changed) this.role.onConfigurationApplied();
+    this.role.maybeLeaveJoint();
   }
 
   loaded(to: MemberId, entries: readonly Entry[], nowMs: number): void {
-    this.state.observe(nowMs);
+    this.state.advanceClock(nowMs);
     if (this.role.kind === 'leader') this.role.replication.loaded(to, entries);
   }
 
   unreachable(peer: MemberId, nowMs: number): void {
-    this.state.observe(nowMs);
+    this.state.advanceClock(nowMs);
     if (this.role.kind === 'leader') this.role.unreachable(peer);
   }
 
   reachable(peer: MemberId, nowMs: number): void {
-    this.state.observe(nowMs);
+    this.state.advanceClock(nowMs);
     if (this.role.kind !== 'leader') return;
     this.role.replication.reachable(peer);
     this.role.wake();
   }
 
   /** Until `untilMs` a missing heartbeat proves nothing: this process stood still, or a member has announced that it will. */
-  beLenient(untilMs: number, nowMs: number): void {
-    this.state.observe(nowMs);
-    this.state.beLenient(untilMs, this.role.kind === 'follower');
+  extendGracePeriod(untilMs: number, nowMs: number): void {
+    this.state.advanceClock(nowMs);
+    this.state.extendGracePeriod(untilMs, this.role.kind === 'follower');
   }
 
   wakeGroup(nowMs: number): void {
-    this.state.observe(nowMs);
+    this.state.advanceClock(nowMs);
     if (this.role.kind === 'leader') this.role.wake();
   }
 
-  hurry(): void {
-    if (this.role.kind === 'leader') this.role.replication.hurry();
+  flushAppends(): void {
+    if (this.role.kind === 'leader') this.role.replication.flushAppends();
   }
 
   /** Sends the commit index to the followers now, instead of with the next entries or heartbeat. */
   announceCommit(): void {
-    if (this.role.kind === 'leader') this.role.replication.noticeNow();
+    if (this.role.kind === 'leader') this.role.replication.notifyCommitNow();
   }
 
   suspectLeader(leader: MemberId, delayMs: number, nowMs: number): void {
     const { state } = this;
-    state.observe(nowMs);
+    state.advanceClock(nowMs);
     if (this.role.kind !== 'follower' || state.leader !== leader) return;
     this.role.wake();
     // A follower may get only every second heartbeat. If this one missed the last, the others got it, and their promises end later.
     const { heartbeatMs, leaseMs } = state.settings;
-    const missedOne = nowMs - (state.leasePromise.untilMs - leaseMs) > heartbeatMs;
-    const promisedMs = state.leasePromise.untilMs + (missedOne ? heartbeatMs : 0);
-    const soonestMs = Math.max(nowMs, promisedMs) + delayMs;
-    state.electionDueMs = Math.min(state.electionDueMs, soonestMs);
+    const missedHeartbeat = nowMs - (state.leasePromise.untilMs - leaseMs) > heartbeatMs;
+    const promiseExpiryMs = state.leasePromise.untilMs + (missedHeartbeat ? heartbeatMs : 0);
+    const earliestMs = Math.max(nowMs, promiseExpiryMs) + delayMs;
+    state.electionDueMs = Math.min(state.electionDueMs, earliestMs);
   }
 
   compact(index: Index): void {
     this.state.log.compact(index);
   }
 
-  restored(mark: SnapshotMark): void {
+  restored(metadata: SnapshotMetadata): void {
     const { state } = this;
     // The mark's term is later than any that this member has seen: the group was made by a split.
-    if (mark.term > state.term) this.follow(mark.term, NOBODY);
-    state.restore(mark);
-    if (this.role.kind === 'follower') this.role.restored(mark.index);
-    if (this.role.kind === 'leader') this.role.configured();
+    if (metadata.term > state.term) this.becomeFollower(metadata.term, NO_MEMBER);
+    state.restore(metadata);
+    if (this.role.kind === 'follower') this.role.restored(metadata.index);
+    if (this.role.kind === 'leader') this.role.onConfigurationApplied();
   }
 
   snapshotReported(peer: MemberId, ok: boolean): void {
     if (this.role.kind === 'leader') this.role.replication.snapshotReported(peer, ok);
   }
 
-  holds(index: Index, term: Term): boolean {
+  containsEntry(index: Index, term: Term): boolean {
     return this.state.log.matches(index, term);
   }
 
@@ -299,40 +299,41 @@ export class Raft implements RaftCore {
     return this.state.log.uncommitted();
   }
 
-  leaseHolds(nowMs: number): boolean {
+  hasValidLease(nowMs: number): boolean {
     const { role, state } = this;
-    return state.settings.reads === 'lease' && role.kind === 'leader' && role.leaseHolds(nowMs);
+    return state.settings.reads === 'lease' && role.kind === 'leader' && role.hasValidLease(nowMs);
   }
 
   /** Answers a request for a vote. A promise to the leader comes before everything, the term included: else one member could depose it again and again. */
   private stepVoteRequest(message: VoteRequest): void {
     const { state } = this;
     state.voteGuard?.record(message.from, message);
-    if (this.role.asleep && message.term >= state.term && this.wokenBy(message)) return;
-    if (!message.transfer && this.hasPromised(message.from)) {
-      if (message.kind === 'preVote' || message.term < state.term) refuseVote(state, message);
+    if (this.role.quiesced && message.term >= state.term && this.handleVoteWhileQuiesced(message)) return;
+    if (!message.transfer && this.isVoteBlockedByLease(message.from)) {
+      if (message.kind === 'preVote' || message.term < state.term) rejectVote(state, message);
       return;
     }
     if (message.term < state.term) {
-      refuseVote(state, message);
+      rejectVote(state, message);
       return;
     }
-    if (message.kind === 'vote' && message.term > state.term) this.follow(message.term, NOBODY);
-    if (state.voteGuard?.allows(message, state.configuration) === false) refuseVote(state, message);
-    else if (answerVote(state, message)) state.restartElectionTimer();
-    else if (this.knowsBetter(message)) this.depart({ kind: 'campaign', stage: 'preVote', transfer: false });
+    if (message.kind === 'vote' && message.term > state.term) this.becomeFollower(message.term, NO_MEMBER);
+    if (state.voteGuard?.allows(message, state.configuration) === false) rejectVote(state, message);
+    else if (handleVoteRequest(state, message)) state.restartElectionTimer();
+    else if (this.shouldCampaignAfterRemoval(message))
+      this.applyTransition({ kind: 'campaign', stage: 'preVote', transfer: false });
   }
 
   /**
    * Answers a candidate while this member sleeps. True when nothing else is to be done. A sleeping member takes its leader for alive, or its node
    * would have woken it. So it asks the leader for a heartbeat, and the candidate may ask once more.
    */
-  private wokenBy(message: VoteRequest): boolean {
+  private handleVoteWhileQuiesced(message: VoteRequest): boolean {
     const { state } = this;
     this.role.wake();
     if (message.kind === 'vote' || message.transfer || message.from === state.leader) return false;
-    if (state.leader !== state.id && state.leader !== NOBODY) state.send(state.leader, { kind: 'wake' });
-    refuseVote(state, message);
+    if (state.leader !== state.id && state.leader !== NO_MEMBER) state.send(state.leader, { kind: 'wake' });
+    rejectVote(state, message);
     return true;
   }
 
@@ -340,77 +341,77 @@ export class Raft implements RaftCore {
    * True when this member was removed and a remaining member with an older log asks for its vote. The others may have no leader because they
    * lack the very entries that removed this member, and can't get its vote. So it asks for theirs, to lead until they have the entries.
    */
-  private knowsBetter({ from, lastIndex, lastTerm }: VoteRequest): boolean {
+  private shouldCampaignAfterRemoval({ from, lastIndex, lastTerm }: VoteRequest): boolean {
     const { state } = this;
     if (this.role.kind !== 'follower' || state.isVoter || state.nowMs < state.electionDueMs) return false;
     return state.configuration.voters.includes(from) && !state.log.isUpToDate(lastIndex, lastTerm);
   }
 
-  private hasPromised(candidate: MemberId): boolean {
+  private isVoteBlockedByLease(candidate: MemberId): boolean {
     const { state } = this;
-    if (this.role.kind === 'leader') return this.role.isFollowed(state.nowMs);
+    if (this.role.kind === 'leader') return this.role.hasRecentQuorum(state.nowMs);
     return state.leasePromise.forbids(candidate, state.nowMs);
   }
 
-  private stepCurrent(message: Message): void {
+  private stepCurrentOrNewerTerm(message: Message): void {
     const { state } = this;
     const fromLeader =
       message.kind === 'append' || message.kind === 'heartbeat' || message.kind === 'snapshot';
-    if (this.role.asleep && !speaksOfSleep(message)) this.role.wake();
-    const aheadOfTerm = message.kind === 'preVoteReply' && message.granted;
-    if (message.term > state.term && !aheadOfTerm)
-      this.follow(message.term, fromLeader ? message.from : NOBODY);
+    if (this.role.quiesced && !isQuiesceMessage(message)) this.role.wake();
+    const isGrantedPreVote = message.kind === 'preVoteReply' && message.granted;
+    if (message.term > state.term && !isGrantedPreVote)
+      this.becomeFollower(message.term, fromLeader ? message.from : NO_MEMBER);
     if (fromLeader && this.role.kind !== 'follower') {
       invariant(this.role.kind !== 'leader', 'two leaders in one term', {
         term: state.term,
         other: message.from,
       });
-      this.follow(state.term, message.from);
+      this.becomeFollower(state.term, message.from);
     }
-    this.depart(this.role.step(message));
+    this.applyTransition(this.role.step(message));
   }
 
-  private depart(departure: Departure | undefined): void {
-    let next = departure;
-    while (next !== undefined) next = this.enter(next);
+  private applyTransition(transition: RoleTransition | undefined): void {
+    let next = transition;
+    while (next !== undefined) next = this.enterRole(next);
   }
 
-  private enter(departure: Departure): Departure | undefined {
-    switch (departure.kind) {
+  private enterRole(transition: RoleTransition): RoleTransition | undefined {
+    switch (transition.kind) {
       case 'follow':
-        this.follow(this.state.term, departure.leader);
+        this.becomeFollower(this.state.term, transition.leader);
         return undefined;
       case 'campaign':
-        return this.runFor(departure.stage, departure.transfer);
+        return this.becomeCandidate(transition.stage, transition.transfer);
       case 'lead':
         this.state.voteGuard = undefined;
-        this.role = new Leader(this.state, departure.transfer);
-        this.depart(this.role.tick());
+        this.role = new Leader(this.state, transition.transfer);
+        this.applyTransition(this.role.tick());
         return undefined;
     }
   }
 
   /** Becomes a follower. A higher term alone doesn't restart the election timer: only a leader's message does, or a vote given. */
-  private follow(term: Term, leader: MemberId): void {
+  private becomeFollower(term: Term, leader: MemberId): void {
     const { state } = this;
     this.role.leave();
     if (term !== state.term) {
       state.term = term;
-      state.votedFor = NOBODY;
+      state.votedFor = NO_MEMBER;
     }
     state.leader = leader;
-    if (this.role.kind !== 'follower' || leader !== NOBODY) state.restartElectionTimer();
+    if (this.role.kind !== 'follower' || leader !== NO_MEMBER) state.restartElectionTimer();
     this.role = new Follower(state);
   }
 
-  private runFor(stage: 'preVote' | 'vote', transfer: boolean): Departure | undefined {
+  private becomeCandidate(stage: 'preVote' | 'vote', transfer: boolean): RoleTransition | undefined {
     const { state } = this;
     if (state.configuration.voters.length === 0 || state.configurationPending) {
-      if (this.role.kind !== 'follower') this.follow(state.term, NOBODY);
+      if (this.role.kind !== 'follower') this.becomeFollower(state.term, NO_MEMBER);
       return undefined;
     }
     this.role.leave();
-    state.leader = NOBODY;
+    state.leader = NO_MEMBER;
     if (stage === 'vote') {
       state.term++;
       state.votedFor = state.id;
@@ -418,6 +419,6 @@ export class Raft implements RaftCore {
     state.restartElectionTimer();
     const candidate = new Candidate(state, stage, transfer);
     this.role = candidate;
-    return candidate.begin();
+    return candidate.start();
   }
 }

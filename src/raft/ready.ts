@@ -20,7 +20,7 @@ import type {
   Index,
   MemberId,
   Message,
-  SnapshotMark,
+  SnapshotMetadata,
   Term,
 } from './message.js';
 
@@ -54,13 +54,13 @@ export interface RaftSettings {
   /** How long entries may be held back from followers that a majority does not need (deferred-followers.ts); 0: not at all. */
   readonly spareSendMs: number;
   /** Breaks ties between followers that answer equally fast: the lowest counts. It must be the same node for all groups that a node leads. */
-  readonly placeOf: (id: MemberId) => number;
+  readonly followerRank: (id: MemberId) => number;
   /** A group without requests for this long goes to sleep (docs/raft.md, "Sleep"); Infinity: never. */
   readonly quiesceAfterMs: number;
 }
 
 /** The log as recovery found it. */
-export interface LogStart {
+export interface RecoveredLog {
   /** The entry before the first one kept: (0, 0) for a whole log. */
   readonly compactedIndex: Index;
   readonly compactedTerm: Term;
@@ -76,7 +76,7 @@ export interface RaftOptions {
   /** As of `appliedIndex`. */
   readonly configuration: Configuration;
   readonly hardState: HardState;
-  readonly log: LogStart;
+  readonly log: RecoveredLog;
   readonly appliedIndex: Index;
   /** True when this process found the replica on disk: it abstains from votes for leaseMs. */
   readonly restarted: boolean;
@@ -100,18 +100,18 @@ export interface Ready {
   /** Entries to apply, in order, each exactly once in an incarnation; all of them durable here. */
   readonly committed: readonly Entry[];
   /** Uncommitted entries that left the log since the last Ready: another leader's log has others in their place. */
-  readonly cut: readonly Entry[];
+  readonly truncated: readonly Entry[];
   /** Reads whose index is known: serve when applied >= index. */
   readonly reads: readonly ReadState[];
   /** Entries that a follower needs and memory no longer holds. */
   readonly loads: readonly EntryLoad[];
   /** Followers that need what the log no longer holds at all: a snapshot. */
-  readonly snapshotsWanted: readonly MemberId[];
+  readonly snapshotsNeeded: readonly MemberId[];
   /**
    * The leader has seen this member acknowledge entries up to this one, and the log ends before it: its disk has lost acknowledged entries. The
    * member must stop, and do nothing else that this Ready holds. 0: this has not happened.
    */
-  readonly forgottenIndex: Index;
+  readonly lostAckedIndex: Index;
   /**
    * The leader's entry at this index contradicts what this member knows to be committed, so committed entries were lost in an election. The member
    * must stop and keep its log, and do nothing else that this Ready holds. 0: this has not happened.
@@ -122,7 +122,7 @@ export interface Ready {
 }
 
 export type ReadState =
-  /** `leased`: no quorum was asked. The driver asks `leaseHolds` once more after the read has run, before it answers. */
+  /** `leased`: no quorum was asked. The driver asks `hasValidLease` once more after the read has run, before it answers. */
   | { readonly kind: 'ready'; readonly context: number; readonly index: Index; readonly leased: boolean }
   /** This member doesn't lead, or no longer: certainly nothing was read. */
   | { readonly kind: 'refused'; readonly context: number };
@@ -143,10 +143,10 @@ export interface RaftStatus {
   readonly appliedIndex: Index;
   readonly transferringTo: MemberId;
   /** The leader took over from a lost one: it is not the group's first, and was not asked to take over. */
-  readonly replacesLost: boolean;
+  readonly isFailover: boolean;
   readonly configuration: Configuration;
   /** No timer runs: the group is idle. See docs/raft.md, "Sleep". */
-  readonly asleep: boolean;
+  readonly quiesced: boolean;
   /** Index of the entry with this configuration, if it was applied since the start; else 0. */
   readonly configurationIndex: Index;
 }
@@ -154,7 +154,10 @@ export interface RaftStatus {
 export type ProposeResult =
   | { readonly kind: 'accepted'; readonly index: Index; readonly term: Term }
   /** Nothing was appended: safe to tell the client "not done". */
-  | { readonly kind: 'refused'; readonly why: 'notLeader' | 'transferring' | 'tooLarge' | 'uncommittedFull' };
+  | {
+      readonly kind: 'refused';
+      readonly reason: 'notLeader' | 'transferring' | 'tooLarge' | 'uncommittedFull';
+    };
 
 export type ConfigurationChange = {
   readonly add: readonly MemberId[];
@@ -179,7 +182,7 @@ export interface RaftCore {
   proposeConfiguration(
     change: ConfigurationChange,
     nowMs: number,
-  ): ProposeResult | { kind: 'refused'; why: string };
+  ): ProposeResult | { kind: 'refused'; reason: string };
   /** Answers through Ready.reads. On a follower it asks the leader. */
   readIndex(context: number, nowMs: number): void;
   /** False when refused: not leader, not a voter, already under way. Ends by success or after one election time-out. */
@@ -191,10 +194,10 @@ export interface RaftCore {
    * An operator has given up all other members. To be called again until this member leads, by its own vote. Never called automatically: a
    * majority that is alive after all would lead the same group.
    */
-  goOnAlone(nowMs: number): void;
+  forceSingleVoter(nowMs: number): void;
 
   /** Sends now what is held back for followers (`sendEveryMs`), because a client waits for them to have it. */
-  hurry(): void;
+  flushAppends(): void;
   ready(): Ready | undefined;
   /** Everything handed out up to this entry is durable; ignored if the log has another term there by now. */
   saved(lastIndex: Index, lastTerm: Term): void;
@@ -218,13 +221,13 @@ export interface RaftCore {
   /** The log before and including `index` may go; index <= applied. */
   compact(index: Index): void;
   /** A snapshot was put in place at `mark` (its synced binlog mark written): log and configuration start there. */
-  restored(mark: SnapshotMark): void;
+  restored(metadata: SnapshotMetadata): void;
   /** How a snapshot sent to `peer` ended. */
   snapshotReported(peer: MemberId, ok: boolean): void;
   /** Whether this very entry is in the log. False also where it is compacted. */
-  holds(index: Index, term: Term): boolean;
+  containsEntry(index: Index, term: Term): boolean;
   /** The tail of the log that may still be cut. */
   uncommitted(): readonly Entry[];
   /** Whether the leader may answer a read alone at this moment. Checked again after the read was computed. */
-  leaseHolds(nowMs: number): boolean;
+  hasValidLease(nowMs: number): boolean;
 }

@@ -14,26 +14,26 @@ import { DeferredFollowers } from './deferred-followers.js';
 import { entryBytes } from './entry-cache.js';
 import type { Entry, Index, MemberId, Message } from './message.js';
 import { type PeerProgress, Progress } from './progress.js';
-import type { Body, State } from './state.js';
+import type { MessageBody, RaftState } from './state.js';
 
 export class Replication {
   readonly peers = new Map<MemberId, Progress>();
   /** The same as an array, for loops at every turn: a map makes two objects for each entry. */
   all: readonly Progress[] = [];
-  private readonly state: State;
-  private readonly say: (to: MemberId, body: Body) => void;
+  private readonly state: RaftState;
+  private readonly send: (to: MemberId, body: MessageBody) => void;
   /** From this time on, followers that got no entry with the new commit get an append for it. */
-  private noticeDueMs = 0;
-  private noticeArmed = false;
+  private commitNoticeDueMs = 0;
+  private isCommitNoticeScheduled = false;
   /** When entries that are held back must be sent; Infinity: there are none. */
-  private entriesDueMs = Number.POSITIVE_INFINITY;
+  private delayedDueMs = Number.POSITIVE_INFINITY;
   /** They are sent with the next flush. Set by the clock, for all groups of a node at once, or when a client waits for followers to have them. */
-  private entriesGo = false;
+  private releaseDelayed = false;
   private readonly deferredFollowers: DeferredFollowers;
 
-  constructor(state: State, say: (to: MemberId, body: Body) => void) {
+  constructor(state: RaftState, send: (to: MemberId, body: MessageBody) => void) {
     this.state = state;
-    this.say = say;
+    this.send = send;
     this.deferredFollowers = new DeferredFollowers(state, this.peers);
   }
 
@@ -63,7 +63,7 @@ export class Replication {
     id === this.state.id ? Number.POSITIVE_INFINITY : (this.peers.get(id)?.ackedRound ?? 0);
 
   /** Progress of these members, the leader itself left out. */
-  known(members: readonly MemberId[]): readonly PeerProgress[] {
+  progressSummaries(members: readonly MemberId[]): readonly PeerProgress[] {
     return members.flatMap((id) => {
       const progress = this.peers.get(id);
       if (progress === undefined) return [];
@@ -73,53 +73,55 @@ export class Replication {
   }
 
   flush(): void {
-    const { entriesGo } = this;
-    if (entriesGo) this.entriesDueMs = Number.POSITIVE_INFINITY;
-    this.entriesGo = false;
-    for (const progress of this.all) this.feed(progress, entriesGo);
-    if (this.noticeDueMs <= this.state.nowMs) this.noticeArmed = false;
+    const { releaseDelayed } = this;
+    if (releaseDelayed) this.delayedDueMs = Number.POSITIVE_INFINITY;
+    this.releaseDelayed = false;
+    for (const progress of this.all) this.replicateTo(progress, releaseDelayed);
+    if (this.commitNoticeDueMs <= this.state.nowMs) this.isCommitNoticeScheduled = false;
   }
 
   /** When followers must get the newest commit; Infinity: they have it. */
   get nextTickMs(): number {
-    return this.noticeArmed ? Math.min(this.noticeDueMs, this.entriesDueMs) : this.entriesDueMs;
+    return this.isCommitNoticeScheduled
+      ? Math.min(this.commitNoticeDueMs, this.delayedDueMs)
+      : this.delayedDueMs;
   }
 
   tick(): void {
-    if (this.entriesDueMs <= this.state.nowMs) this.entriesGo = true;
+    if (this.delayedDueMs <= this.state.nowMs) this.releaseDelayed = true;
   }
 
   /** Sends what is held back with the next messages: a client waits for followers to have it. */
-  hurry(): void {
-    this.entriesDueMs = Math.min(this.entriesDueMs, this.state.nowMs);
-    this.entriesGo = true;
+  flushAppends(): void {
+    this.delayedDueMs = Math.min(this.delayedDueMs, this.state.nowMs);
+    this.releaseDelayed = true;
   }
 
   /** There is a new commit. Under load the next entries carry it, which saves a message and its answer. */
-  committed(atOnce: boolean): void {
+  onCommit(immediately: boolean): void {
     const { commitNoticeMs } = this.state.settings;
-    if (atOnce) this.noticeNow();
-    if (atOnce || commitNoticeMs === 0 || this.noticeArmed) return;
-    this.noticeDueMs = this.state.nextOnGrid(commitNoticeMs);
-    this.noticeArmed = true;
+    if (immediately) this.notifyCommitNow();
+    if (immediately || commitNoticeMs === 0 || this.isCommitNoticeScheduled) return;
+    this.commitNoticeDueMs = this.state.nextAlignedMs(commitNoticeMs);
+    this.isCommitNoticeScheduled = true;
   }
 
   /** Sends the commit now: a follower's read waits for it, or a configuration that all must have. */
-  noticeNow(): void {
-    this.noticeDueMs = this.state.nowMs;
-    this.hurry();
+  notifyCommitNow(): void {
+    this.commitNoticeDueMs = this.state.nowMs;
+    this.flushAppends();
   }
 
   /** True when the follower turned out to hold more than was known. */
-  answered(message: Extract<Message, { kind: 'appendReply' }>): boolean {
+  handleAppendReply(message: Extract<Message, { kind: 'appendReply' }>): boolean {
     const progress = this.peers.get(message.from);
     if (progress === undefined) return false;
     if (message.rejected && message.index === 0 && message.hintTerm === 0) {
-      this.askForSnapshot(message.from, progress);
+      this.requestSnapshot(message.from, progress);
       return false;
     }
     if (message.rejected) {
-      progress.rejected(message.index, this.hint(message.hintIndex, message.hintTerm));
+      progress.maybeDecrementTo(message.index, this.findProbeIndex(message.hintIndex, message.hintTerm));
       return false;
     }
     const { log } = this.state;
@@ -128,18 +130,18 @@ export class Replication {
       index: message.index,
       last: log.lastIndex,
     });
-    progress.answers.acknowledged(message.index, this.state.nowMs);
-    const news = progress.accepted(message.index);
+    progress.ackLatency.onAck(message.index, this.state.nowMs);
+    const advanced = progress.maybeUpdate(message.index);
     const foundMatch = progress.state === 'probe' && message.index === progress.match;
     const caughtUp = progress.state === 'snapshot' && progress.match >= log.compactedIndex;
-    if (foundMatch || (news && caughtUp)) progress.replicate();
-    return news;
+    if (foundMatch || (advanced && caughtUp)) progress.becomeReplicate();
+    return advanced;
   }
 
   /** The follower has answered: sending may go on, and what was sent without an answer is checked. */
-  alive(progress: Progress): void {
-    progress.waiting = false;
-    if (progress.match < Math.min(this.state.log.lastIndex, progress.next - 1)) progress.doubtful = true;
+  onPeerAlive(progress: Progress): void {
+    progress.paused = false;
+    if (progress.match < Math.min(this.state.log.lastIndex, progress.next - 1)) progress.needsProbe = true;
   }
 
   loaded(to: MemberId, entries: readonly Entry[]): void {
@@ -147,17 +149,17 @@ export class Replication {
     if (progress === undefined || progress.loadingFrom === 0) return;
     const first = entries[0];
     if (first !== undefined && first.index !== progress.loadingFrom) return;
-    const wanted = progress.loadingFrom === progress.next;
+    const isStillNeeded = progress.loadingFrom === progress.next;
     progress.loadingFrom = 0;
-    if (first === undefined) progress.waiting = true;
-    else if (wanted && this.maySend(progress) && this.stillHeld(entries))
+    if (first === undefined) progress.paused = true;
+    else if (isStillNeeded && this.maySend(progress) && this.areStillInLog(entries))
       this.sendAppend(to, progress, entries);
   }
 
   unreachable(peer: MemberId): void {
     const progress = this.peers.get(peer);
     if (progress !== undefined) progress.down = true;
-    if (progress?.state === 'replicate') progress.probe();
+    if (progress?.state === 'replicate') progress.becomeProbe();
   }
 
   reachable(peer: MemberId): void {
@@ -170,43 +172,46 @@ export class Replication {
     if (progress?.state !== 'snapshot') return;
     // After success the follower's own reply says how far it is. Should that be lost, the first kept entry is the place
     // to ask; after failure, the old one, which leads to another snapshot. Either way not before a sign of life.
-    progress.probe(ok ? Math.max(progress.match, this.state.log.compactedIndex) + 1 : progress.match + 1);
-    progress.waiting = true;
+    progress.becomeProbe(
+      ok ? Math.max(progress.match, this.state.log.compactedIndex) + 1 : progress.match + 1,
+    );
+    progress.paused = true;
   }
 
-  private feed(progress: Progress, entriesGo: boolean): void {
+  private replicateTo(progress: Progress, releaseDelayed: boolean): void {
     const { id } = progress;
     const { log } = this.state;
     let sent = false;
-    if (!entriesGo && this.mayHoldBack(id, progress)) return;
+    if (!releaseDelayed && this.maybeDelay(id, progress)) return;
     while (progress.next <= log.lastIndex && this.maySend(progress)) {
       if (!this.sendNext(id, progress)) break;
       sent = true;
     }
-    if (!sent && this.wantsEmpty(progress)) this.sendAppend(id, progress, []);
+    if (!sent && this.needsEmptyAppend(progress)) this.sendAppend(id, progress, []);
   }
 
   /** Whether entries for a follower that keeps up may wait: they go along with those that come until the next point of a grid that all groups share. */
-  private mayHoldBack(id: MemberId, progress: Progress): boolean {
+  private maybeDelay(id: MemberId, progress: Progress): boolean {
     const { log, settings } = this.state;
-    const keepsUp = progress.state === 'replicate' && !progress.doubtful && progress.next >= log.memoryFirst;
-    if (!keepsUp || progress.next > log.lastIndex) return false;
+    const isCaughtUp =
+      progress.state === 'replicate' && !progress.needsProbe && progress.next >= log.firstCachedIndex;
+    if (!isCaughtUp || progress.next > log.lastIndex) return false;
     const everyMs =
-      settings.sendEveryMs || (this.deferredFollowers.has(id, progress) ? settings.spareSendMs : 0);
+      settings.sendEveryMs || (this.deferredFollowers.isDeferred(id, progress) ? settings.spareSendMs : 0);
     if (everyMs === 0) return false;
-    if (this.entriesDueMs === Number.POSITIVE_INFINITY) this.entriesDueMs = this.state.nextOnGrid(everyMs);
+    if (this.delayedDueMs === Number.POSITIVE_INFINITY) this.delayedDueMs = this.state.nextAlignedMs(everyMs);
     return true;
   }
 
-  private askForSnapshot(id: MemberId, progress: Progress): void {
+  private requestSnapshot(id: MemberId, progress: Progress): void {
     if (progress.state === 'snapshot') return;
-    progress.snapshot();
-    this.state.outbox.snapshotsWanted.push(id);
+    progress.becomeSnapshot();
+    this.state.outbox.snapshotsNeeded.push(id);
   }
 
   private maySend(progress: Progress): boolean {
-    if (progress.waiting || progress.loadingFrom !== 0 || progress.state === 'snapshot') return false;
-    return progress.state === 'probe' || !progress.windowFull(this.state.settings.inflightBytesMax);
+    if (progress.paused || progress.loadingFrom !== 0 || progress.state === 'snapshot') return false;
+    return progress.state === 'probe' || !progress.isWindowFull(this.state.settings.inflightBytesMax);
   }
 
   /** False when the next entries are not at hand. */
@@ -214,10 +219,10 @@ export class Replication {
     const { log, outbox, settings } = this.state;
     const from = progress.next;
     if (from <= log.compactedIndex) {
-      this.askForSnapshot(id, progress);
+      this.requestSnapshot(id, progress);
       return false;
     }
-    if (from < log.memoryFirst) {
+    if (from < log.firstCachedIndex) {
       progress.loadingFrom = from;
       outbox.loads.push({ to: id, from, bytesMax: settings.appendBytesMax });
       return false;
@@ -227,12 +232,14 @@ export class Replication {
   }
 
   /** Whether to send an append without entries: to ask whether the logs match, or for a commit that no entry could carry. */
-  private wantsEmpty(progress: Progress): boolean {
+  private needsEmptyAppend(progress: Progress): boolean {
     const { log, nowMs } = this.state;
-    if (progress.state === 'probe') return progress.next > log.lastIndex && !progress.waiting;
+    if (progress.state === 'probe') return progress.next > log.lastIndex && !progress.paused;
     if (progress.state === 'snapshot') return false;
-    if (progress.doubtful) return true;
-    return this.noticeDueMs <= nowMs && progress.commitSent < Math.min(log.commitIndex, progress.next - 1);
+    if (progress.needsProbe) return true;
+    return (
+      this.commitNoticeDueMs <= nowMs && progress.commitSent < Math.min(log.commitIndex, progress.next - 1)
+    );
   }
 
   private sendAppend(to: MemberId, progress: Progress, entries: readonly Entry[]): void {
@@ -240,30 +247,30 @@ export class Replication {
     const previousIndex = progress.next - 1;
     const previousTerm = log.term(previousIndex);
     if (previousTerm === undefined) {
-      this.askForSnapshot(to, progress);
+      this.requestSnapshot(to, progress);
       return;
     }
     const commit = log.commitIndex;
-    this.say(to, { kind: 'append', previousIndex, previousTerm, commit, entries });
+    this.send(to, { kind: 'append', previousIndex, previousTerm, commit, entries });
     const last = previousIndex + entries.length;
     progress.commitSent = Math.min(commit, last);
-    progress.doubtful = false;
-    if (entries.length > 0 || progress.state === 'probe') progress.sent(last, sumBytes(entries));
-    if (entries.length > 0) progress.answers.sent(last, this.state.nowMs);
+    progress.needsProbe = false;
+    if (entries.length > 0 || progress.state === 'probe') progress.sentEntries(last, sumBytes(entries));
+    if (entries.length > 0) progress.ackLatency.onSent(last, this.state.nowMs);
   }
 
   /** Whether the loaded entries are still in the log: it may have been compacted, or changed under another leadership. */
-  private stillHeld(entries: readonly Entry[]): boolean {
+  private areStillInLog(entries: readonly Entry[]): boolean {
     const { log } = this.state;
     const last = entries.at(-1)!;
     if (last.index - entries[0]!.index + 1 !== entries.length) return false;
     return log.matches(entries[0]!.index, entries[0]!.term) && log.matches(last.index, last.term);
   }
 
-  private hint(index: number, term: number): number {
+  private findProbeIndex(index: number, term: number): number {
     const { log } = this.state;
-    const within = Math.min(index, log.lastIndex);
-    return term > 0 ? log.lastAtMost(within, term) : within;
+    const cappedIndex = Math.min(index, log.lastIndex);
+    return term > 0 ? log.findConflictByTerm(cappedIndex, term) : cappedIndex;
   }
 }
 

@@ -5,9 +5,9 @@
  * this reaches it: the hint's term tells it from the request of one who holds nothing (follower.ts, askForSnapshot).
  */
 import type { Message } from './message.js';
-import type { State } from './state.js';
+import type { RaftState } from './state.js';
 
-export function answerStale(state: State, message: Message): void {
+export function rejectStaleMessage(state: RaftState, message: Message): void {
   const { from } = message;
   const hint = { hintIndex: 0, hintTerm: state.term };
   switch (message.kind) {

@@ -35,14 +35,14 @@ export class TermRuns {
 
   /** The term at a kept index. */
   at(index: Index): Term {
-    const run = this.runs[this.runAt(index)];
+    const run = this.runs[this.findRun(index)];
     invariant(run !== undefined, 'no term for an index before the log', { index });
     return run.term;
   }
 
   /** The largest kept index at or below `index` whose term is at most `term`; 0 when there is none. */
-  lastAtMost(index: Index, term: Term): Index {
-    let position = this.runAt(index);
+  findConflictByTerm(index: Index, term: Term): Index {
+    let position = this.findRun(index);
     let candidate = index;
     while (position >= 0) {
       const run = this.runs[position]!;
@@ -63,14 +63,14 @@ export class TermRuns {
       this.runs = [];
       return;
     }
-    const position = this.runAt(index + 1);
-    const kept = this.runs.slice(position);
-    kept[0] = { from: index + 1, term: kept[0]!.term };
-    this.runs = kept;
+    const position = this.findRun(index + 1);
+    const retained = this.runs.slice(position);
+    retained[0] = { from: index + 1, term: retained[0]!.term };
+    this.runs = retained;
   }
 
   /** Position of the run that holds `index`; -1 before the first. Searches from the newest, where most requests fall. */
-  private runAt(index: Index): number {
+  private findRun(index: Index): number {
     let low = -1;
     let high = this.runs.length - 1;
     if (high >= 0 && this.runs[high]!.from <= index) return high;

@@ -6,21 +6,21 @@
  * The log may say already that this has happened: then another leader may decide about what follows in it. So what is known to be
  * committed is applied first, and the caller checks again whether the member still depends on the lost ones.
  */
-import { aloneWith, encodeMembershipStep } from './membership.js';
+import { encodeMembershipChange, singleVoterConfiguration } from './membership.js';
 import type { MemberId } from './message.js';
-import type { State } from './state.js';
+import type { RaftState } from './state.js';
 
 /** False when entries have to be applied first. */
-export function countsAlone(state: State): boolean {
+export function tryBecomeSoleVoter(state: RaftState): boolean {
   const { log } = state;
   if (state.configurationPending) return false;
   log.commitTo(log.lastIndex);
   if (log.appliedIndex < log.lastIndex) return false;
-  state.configuration = aloneWith(state.id);
+  state.configuration = singleVoterConfiguration(state.id);
   return true;
 }
 
 /** The configuration entry that makes this member the only one. */
-export function aloneStep(id: MemberId): Buffer {
-  return encodeMembershipStep({ kind: 'alone', id });
+export function encodeSingleVoterChange(id: MemberId): Buffer {
+  return encodeMembershipChange({ kind: 'alone', id });
 }

@@ -3,18 +3,19 @@
  *
  * They are read to their elements, numbers as the text that stands for them. What only serves to walk backwards is skipped.
  */
-import { digits, type Input, MalformedValue } from './input.js';
+import { type Input, MalformedValue, toDecimalBytes } from './input.js';
 
 const END = 0xff;
 /** Stands for an unknown count of elements, and for one that is as large or larger. */
-const UNCOUNTED = 0xffff;
+const UNKNOWN_COUNT = 0xffff;
 
 type ReadElement = (first: number, input: Input) => Buffer;
 
 function readElements(input: Input, count: number, read: ReadElement): Buffer[] {
   const elements: Buffer[] = [];
   for (let first = input.u8(); first !== END; first = input.u8()) elements.push(read(first, input));
-  if (count !== UNCOUNTED && count !== elements.length) throw new MalformedValue('a wrong count of elements');
+  if (count !== UNKNOWN_COUNT && count !== elements.length)
+    throw new MalformedValue('a wrong count of elements');
   return elements;
 }
 
@@ -32,17 +33,17 @@ function takeInteger(input: Input, bytes: number): Buffer {
   return input.integer(bytes);
 }
 
-function small(input: Input, value: number): Buffer {
+function inlineInteger(input: Input, value: number): Buffer {
   input.charge(1);
-  return digits(value);
+  return toDecimalBytes(value);
 }
 
 /** u32le bytes | u16le count | elements: each its encoding, its bytes, and the length of both | ff */
 export function readListpack(input: Input): Buffer[] {
-  checkSize(input, input.left);
+  checkSize(input, input.remaining);
   return readElements(input, input.u16(), (first, from) => {
     const start = from.position - 1;
-    const element = listpackElement(first, from);
+    const element = readListpackElement(first, from);
     skipBackLength(from, from.position - start);
     return element;
   });
@@ -50,12 +51,12 @@ export function readListpack(input: Input): Buffer[] {
 
 const LISTPACK_INTEGERS: Readonly<Record<number, number>> = { 241: 2, 242: 3, 243: 4, 244: 8 };
 
-function listpackElement(first: number, input: Input): Buffer {
-  if (first < 0x80) return small(input, first);
+function readListpackElement(first: number, input: Input): Buffer {
+  if (first < 0x80) return inlineInteger(input, first);
   if (first < 0xc0) return takeElement(input, first & 0x3f);
   if (first < 0xe0) {
     const value = ((first & 0x1f) << 8) | input.u8();
-    return small(input, value < 0x1000 ? value : value - 0x2000);
+    return inlineInteger(input, value < 0x1000 ? value : value - 0x2000);
   }
   if (first < 0xf0) return takeElement(input, ((first & 0x0f) << 8) | input.u8());
   if (first === 0xf0) return takeElement(input, input.u32());
@@ -65,11 +66,11 @@ function listpackElement(first: number, input: Input): Buffer {
 }
 
 /** Lengths whose bits are all ones have one byte more than they need: a zero, which comes first. Redis 8.8.0 to 8.10.3 leave it out. */
-const PADDED: ReadonlySet<number> = new Set([2 ** 14 - 1, 2 ** 21 - 1, 2 ** 28 - 1]);
+const PADDED_LENGTHS: ReadonlySet<number> = new Set([2 ** 14 - 1, 2 ** 21 - 1, 2 ** 28 - 1]);
 
 function skipBackLength(input: Input, length: number): void {
   const bytes = backLengthBytes(length);
-  if (input.asBefore || !PADDED.has(length)) input.take(bytes);
+  if (input.isLegacy || !PADDED_LENGTHS.has(length)) input.take(bytes);
   else input.take(input.u8() === 0 ? bytes - 1 : bytes - 2);
 }
 
@@ -83,21 +84,21 @@ export function backLengthBytes(length: number): number {
 
 /** u32le bytes | u32le where the last element begins | u16le count | elements: each the length of the one before, encoding, bytes | ff */
 export function readZiplist(input: Input): Buffer[] {
-  checkSize(input, input.left);
+  checkSize(input, input.remaining);
   input.u32();
   return readElements(input, input.u16(), (first, from) => {
     if (first === 0xfe) from.u32();
-    return ziplistElement(from.u8(), from);
+    return readZiplistElement(from.u8(), from);
   });
 }
 
 const ZIPLIST_INTEGERS: Readonly<Record<number, number>> = { 254: 1, 192: 2, 240: 3, 208: 4, 224: 8 };
 
-function ziplistElement(first: number, input: Input): Buffer {
+function readZiplistElement(first: number, input: Input): Buffer {
   if (first < 0x40) return takeElement(input, first);
   if (first < 0x80) return takeElement(input, ((first & 0x3f) << 8) | input.u8());
   if (first === 0x80) return takeElement(input, input.take(4).readUInt32BE());
-  if (first > 0xf0 && first < 0xfe) return small(input, first - 0xf1);
+  if (first > 0xf0 && first < 0xfe) return inlineInteger(input, first - 0xf1);
   const bytes = ZIPLIST_INTEGERS[first];
   if (bytes === undefined) throw new MalformedValue(`a ziplist's element that begins with ${first}`);
   return takeInteger(input, bytes);
@@ -107,7 +108,8 @@ function ziplistElement(first: number, input: Input): Buffer {
 export function readIntset(input: Input): Buffer[] {
   const bytes = input.u32();
   const count = input.u32();
-  if (![2, 4, 8].includes(bytes) || input.left !== bytes * count) throw new MalformedValue('a wrong size');
+  if (![2, 4, 8].includes(bytes) || input.remaining !== bytes * count)
+    throw new MalformedValue('a wrong size');
   return Array.from({ length: count }, () => takeInteger(input, bytes));
 }
 
@@ -115,7 +117,7 @@ export function readIntset(input: Input): Buffer[] {
 export function readZipmap(input: Input): Buffer[] {
   const count = input.u8();
   let isValue = true;
-  return readElements(input, count < ZIPMAP_LONG ? 2 * count : UNCOUNTED, (first, from) => {
+  return readElements(input, count < ZIPMAP_LONG ? 2 * count : UNKNOWN_COUNT, (first, from) => {
     isValue = !isValue;
     const length = first === ZIPMAP_LONG ? from.u32() : first;
     const unused = isValue ? from.u8() : 0;

@@ -5,14 +5,14 @@
  * table for its place.
  */
 const POLYNOMIAL = 0x95ac9329ac4bc9b5n;
-const STEP_BYTES = 8;
+const SLICE_BYTES = 8;
 
-const { high: HIGH, low: LOW } = makeTables();
+const { high: HIGH, low: LOW } = buildTables();
 
 /** Table n begins at n * 256: it has the effect of a byte that n others follow. */
-function makeTables(): { readonly high: Int32Array; readonly low: Int32Array } {
-  const high = new Int32Array(STEP_BYTES * 256);
-  const low = new Int32Array(STEP_BYTES * 256);
+function buildTables(): { readonly high: Int32Array; readonly low: Int32Array } {
+  const high = new Int32Array(SLICE_BYTES * 256);
+  const low = new Int32Array(SLICE_BYTES * 256);
   for (let byte = 0; byte < 256; byte++) {
     let crc = BigInt(byte);
     for (let bit = 0; bit < 8; bit++) crc = crc & 1n ? (crc >> 1n) ^ POLYNOMIAL : crc >> 1n;
@@ -20,10 +20,10 @@ function makeTables(): { readonly high: Int32Array; readonly low: Int32Array } {
     low[byte] = Number(crc & 0xffffffffn);
   }
   for (let at = 256; at < high.length; at++) {
-    const before = at - 256;
-    const next = low[before]! & 255;
-    low[at] = ((low[before]! >>> 8) | (high[before]! << 24)) ^ low[next]!;
-    high[at] = (high[before]! >>> 8) ^ high[next]!;
+    const previous = at - 256;
+    const next = low[previous]! & 255;
+    low[at] = ((low[previous]! >>> 8) | (high[previous]! << 24)) ^ low[next]!;
+    high[at] = (high[previous]! >>> 8) ^ high[next]!;
   }
   return { high, low };
 }
@@ -33,9 +33,9 @@ export class Crc64 {
   private low = 0;
 
   add(bytes: Uint8Array): this {
-    const whole = bytes.length - (bytes.length % STEP_BYTES);
-    this.addSteps(bytes, whole);
-    for (let at = whole; at < bytes.length; at++) {
+    const alignedLength = bytes.length - (bytes.length % SLICE_BYTES);
+    this.addSlices(bytes, alignedLength);
+    for (let at = alignedLength; at < bytes.length; at++) {
       const next = (this.low ^ bytes[at]!) & 255;
       this.low = ((this.low >>> 8) | (this.high << 24)) ^ LOW[next]!;
       this.high = (this.high >>> 8) ^ HIGH[next]!;
@@ -51,9 +51,9 @@ export class Crc64 {
     return out;
   }
 
-  private addSteps(bytes: Uint8Array, to: number): void {
+  private addSlices(bytes: Uint8Array, to: number): void {
     let { high, low } = this;
-    for (let at = 0; at < to; at += STEP_BYTES) {
+    for (let at = 0; at < to; at += SLICE_BYTES) {
       const a = 1792 + ((low ^ bytes[at]!) & 255);
       const b = 1536 + (((low >>> 8) ^ bytes[at + 1]!) & 255);
       const c = 1280 + (((low >>> 16) ^ bytes[at + 2]!) & 255);

@@ -19,41 +19,41 @@ const READ_VERSION_MAX = 80;
 const VALKEY_VERSION_MIN = 80;
 
 /** Length of a module value's type and id. */
-const MODULE_HEAD_BYTES = 10;
+const MODULE_HEADER_BYTES = 10;
 const VERSION_BYTES = 2;
 const FOOTER_BYTES = VERSION_BYTES + 8;
 
-export function sealPayload(value: Iterable<Buffer>, version?: number): Buffer {
-  const written = [...value];
-  const ownVersion = version ?? NEWER_VERSIONS[written[0]![0]!] ?? WRITTEN_VERSION;
-  const chunks = [...written, Buffer.from([ownVersion, 0])];
+export function encodeDumpPayload(value: Iterable<Buffer>, version?: number): Buffer {
+  const valueChunks = [...value];
+  const rdbVersion = version ?? NEWER_VERSIONS[valueChunks[0]![0]!] ?? WRITTEN_VERSION;
+  const chunks = [...valueChunks, Buffer.from([rdbVersion, 0])];
   const crc = new Crc64();
   for (const chunk of chunks) crc.add(chunk);
   return Buffer.concat([...chunks, crc.finish()]);
 }
 
 /** First bytes of values that Talus doesn't have: of early modules, and arrays of Redis 8.8. */
-const FOREIGN: ReadonlySet<number> = new Set([6, 28]);
+const UNSUPPORTED_TYPES: ReadonlySet<number> = new Set([6, 28]);
 
-export function isForeign(payload: Buffer): boolean {
+export function isUnsupportedPayload(payload: Buffer): boolean {
   const [type] = payload;
-  if (type !== MODULE_TYPE) return FOREIGN.has(type!);
+  if (type !== MODULE_TYPE) return UNSUPPORTED_TYPES.has(type!);
   return (
-    payload.length < MODULE_HEAD_BYTES || !isModuleKind(readModuleId(new Input(payload.subarray(1))).module)
+    payload.length < MODULE_HEADER_BYTES || !isModuleKind(readModuleId(new Input(payload.subarray(1))).module)
   );
 }
 
-export interface Payload {
+export interface DumpPayload {
   readonly value: Buffer;
-  readonly isValkeys: boolean;
+  readonly isValkey: boolean;
 }
 
 /** Undefined when the version is too new, or the checksum is wrong. */
-export function openPayload(payload: Buffer): Payload | undefined {
+export function decodeDumpPayload(payload: Buffer): DumpPayload | undefined {
   const end = payload.length - FOOTER_BYTES;
   const version = end < 0 ? Number.POSITIVE_INFINITY : payload.readUInt16LE(end);
   if (version > READ_VERSION_MAX) return undefined;
-  const sealed = payload.subarray(0, end + VERSION_BYTES);
-  if (!new Crc64().add(sealed).finish().equals(payload.subarray(sealed.length))) return undefined;
-  return { value: payload.subarray(0, end), isValkeys: version >= VALKEY_VERSION_MIN };
+  const checksummed = payload.subarray(0, end + VERSION_BYTES);
+  if (!new Crc64().add(checksummed).finish().equals(payload.subarray(checksummed.length))) return undefined;
+  return { value: payload.subarray(0, end), isValkey: version >= VALKEY_VERSION_MIN };
 }

@@ -8,72 +8,81 @@
  */
 import type { ModuleKind } from '../util/module-kinds.js';
 import { ElementReader } from './module-element-reader.js';
-import type { ModuleElement, Part } from './value.js';
+import type { ModuleElement, ValuePart } from './value.js';
 
-const COMMANDS: Readonly<Partial<Record<ModuleKind, string>>> = {
+const LOAD_COMMANDS: Readonly<Partial<Record<ModuleKind, string>>> = {
   'MBbloom--': 'BF.LOADCHUNK',
   MBbloomCF: 'CF.LOADCHUNK',
 };
 /** The one that both kinds have now; filters of older ones are small. */
-const ENCODING = 4;
-const PIECE_BYTES = 4 * 1024 * 1024;
+const ENCODING_VERSION = 4;
+const CHUNK_BYTES = 4 * 1024 * 1024;
 
-type ModulePart = Extract<Part, { kind: 'module' }>;
+type ModulePart = Extract<ValuePart, { kind: 'module' }>;
 
 export interface FilterChunks {
   readonly command: string;
-  readonly head: Buffer;
+  readonly header: Buffer;
   /** One filter after the other. */
   readonly contents: readonly Buffer[];
 }
 
-export function comesInChunks({ module, version }: Pick<ModulePart, 'module' | 'version'>): boolean {
-  return COMMANDS[module] !== undefined && version === ENCODING;
+export function supportsLoadChunk({ module, version }: Pick<ModulePart, 'module' | 'version'>): boolean {
+  return LOAD_COMMANDS[module] !== undefined && version === ENCODING_VERSION;
 }
 
-export function chunksOf({ module, elements }: ModulePart): FilterChunks {
+export function toFilterChunks({ module, elements }: ModulePart): FilterChunks {
   const reader = new ElementReader(elements);
   const contents: Buffer[] = [];
-  const head = module === 'MBbloomCF' ? cuckooHead(reader, contents) : bloomHead(reader, contents);
-  reader.end();
-  return { command: COMMANDS[module]!, head, contents };
+  const header =
+    module === 'MBbloomCF' ? encodeCuckooHeader(reader, contents) : encodeBloomHeader(reader, contents);
+  reader.expectEnd();
+  return { command: LOAD_COMMANDS[module]!, header, contents };
 }
 
 /** Each with the place behind it, as LOADCHUNK counts: from 1 on. */
-export function* piecesOf(contents: readonly Buffer[]): Generator<readonly [behind: number, piece: Buffer]> {
-  let behind = 1;
+export function* splitIntoChunks(
+  contents: readonly Buffer[],
+): Generator<readonly [iterator: number, chunk: Buffer]> {
+  let iterator = 1;
   for (const content of contents)
-    for (let at = 0; at < content.length; at += PIECE_BYTES) {
-      const piece = content.subarray(at, at + PIECE_BYTES);
-      behind += piece.length;
-      yield [behind, piece];
+    for (let at = 0; at < content.length; at += CHUNK_BYTES) {
+      const chunk = content.subarray(at, at + CHUNK_BYTES);
+      iterator += chunk.length;
+      yield [iterator, chunk];
     }
 }
 
-function bloomHead(reader: ElementReader, contents: Buffer[]): Buffer {
+function encodeBloomHeader(reader: ElementReader, contents: Buffer[]): Buffer {
   const size = reader.integer();
   const count = reader.count();
-  const parts = [u64(size), u32(count), u32(reader.count()), u32(reader.count())];
+  const fields = [u64(size), u32(count), u32(reader.count()), u32(reader.count())];
   for (let i = 0; i < count; i++) {
     const [capacity, error, hashes] = [reader.integer(), reader.double(), reader.count()];
-    const [bitsEach, bits, log] = [reader.double(), reader.integer(), reader.count()];
+    const [bitsPerElement, bits, log] = [reader.double(), reader.integer(), reader.count()];
     const content = reader.bytes();
     contents.push(content);
-    parts.push(u64(BigInt(content.length)), u64(bits), u64(reader.integer()), f64(error), f64(bitsEach));
-    parts.push(u32(hashes), u64(capacity), Buffer.of(log));
+    fields.push(
+      u64(BigInt(content.length)),
+      u64(bits),
+      u64(reader.integer()),
+      f64(error),
+      f64(bitsPerElement),
+    );
+    fields.push(u32(hashes), u64(capacity), Buffer.of(log));
   }
-  return Buffer.concat(parts);
+  return Buffer.concat(fields);
 }
 
-function cuckooHead(reader: ElementReader, contents: Buffer[]): Buffer {
+function encodeCuckooHeader(reader: ElementReader, contents: Buffer[]): Buffer {
   const [filters, buckets, elements, deleted] = [0, 1, 2, 3].map(() => reader.integer());
-  const small = [0, 1, 2].map(() => reader.count());
-  for (let left = filters!; left > 0n; left--) {
+  const u16Fields = [0, 1, 2].map(() => reader.count());
+  for (let remaining = filters!; remaining > 0n; remaining--) {
     reader.integer();
     contents.push(reader.bytes());
   }
-  const large = [elements, buckets, deleted, filters].map((value) => u64(value!));
-  return Buffer.concat([...large, ...small.map((value) => u32(value).subarray(0, 2))]);
+  const u64Fields = [elements, buckets, deleted, filters].map((value) => u64(value!));
+  return Buffer.concat([...u64Fields, ...u16Fields.map((value) => u32(value).subarray(0, 2))]);
 }
 
 function u64(value: bigint): Buffer {
@@ -94,6 +103,6 @@ function f64(value: number): Buffer {
   return bytes;
 }
 
-export function bytesOfElements(elements: readonly ModuleElement[]): number {
-  return elements.reduce((sum, one) => sum + (one.kind === 'string' ? one.bytes.length : 0), 0);
+export function totalStringBytes(elements: readonly ModuleElement[]): number {
+  return elements.reduce((sum, element) => sum + (element.kind === 'string' ? element.bytes.length : 0), 0);
 }

@@ -23,60 +23,60 @@ export class ShortInput extends Error {
 }
 
 /** Memory that an element takes beside its bytes, about. */
-const ELEMENT_BYTES = 64;
+const ELEMENT_OVERHEAD_BYTES = 64;
 
-const NOTHING = Buffer.alloc(0);
+const EMPTY = Buffer.alloc(0);
 
 export class Input {
   private at = 0;
 
   /**
-   * `room` bounds the memory for all that is read. `asBefore` refuses what nodes below VALUES_LEVEL refuse (cluster/features.ts), because an entry
+   * `room` bounds the memory for all that is read. `isLegacy` refuses what nodes below VALUES_LEVEL refuse (cluster/features.ts), because an entry
    * of their log must do the same for ever.
    */
   constructor(
-    private bytes: Buffer = NOTHING,
-    private readonly room = { bytes: Number.POSITIVE_INFINITY },
-    readonly asBefore = false,
+    private bytes: Buffer = EMPTY,
+    private readonly budget = { bytes: Number.POSITIVE_INFINITY },
+    readonly isLegacy = false,
   ) {}
 
   get position(): number {
     return this.at;
   }
 
-  get left(): number {
+  get remaining(): number {
     return this.bytes.length - this.at;
   }
 
   /** Adds bytes. Answers those that were there and have been read, and drops them. */
-  feed(more: Buffer): Buffer {
-    const read = this.bytes.subarray(0, this.at);
-    this.bytes = this.left === 0 ? more : Buffer.concat([this.bytes.subarray(this.at), more]);
+  feed(chunk: Buffer): Buffer {
+    const consumed = this.bytes.subarray(0, this.at);
+    this.bytes = this.remaining === 0 ? chunk : Buffer.concat([this.bytes.subarray(this.at), chunk]);
     this.at = 0;
-    return read;
+    return consumed;
   }
 
   /** Runs `read`. Where the input ends too early, nothing counts as read. */
-  whole<Result>(read: () => Result): Result {
+  atomically<Result>(read: () => Result): Result {
     const { at } = this;
-    const { bytes } = this.room;
+    const { bytes } = this.budget;
     try {
       return read();
     } catch (thrown) {
       if (thrown instanceof ShortInput) {
         this.at = at;
-        this.room.bytes = bytes;
+        this.budget.bytes = bytes;
       }
       throw thrown;
     }
   }
 
   /** Reads the inside of a string that has arrived whole: an end too early is an error there. */
-  inside<Result>(bytes: Buffer, read: (input: Input) => Result): Result {
-    const input = new Input(bytes, this.room, this.asBefore);
+  readNested<Result>(bytes: Buffer, read: (input: Input) => Result): Result {
+    const input = new Input(bytes, this.budget, this.isLegacy);
     try {
       const result = read(input);
-      if (input.left > 0) throw new MalformedValue('bytes after the end');
+      if (input.remaining > 0) throw new MalformedValue('bytes after the end');
       return result;
     } catch (thrown) {
       throw thrown instanceof ShortInput ? new MalformedValue('an end too early') : thrown;
@@ -85,18 +85,18 @@ export class Input {
 
   /** Must be called before memory is taken for this many bytes, as the number may be a false claim of the input. */
   charge(bytes: number): void {
-    this.room.bytes -= bytes + ELEMENT_BYTES;
-    if (this.room.bytes < 0) throw new ValueTooLarge('more than may be read');
+    this.budget.bytes -= bytes + ELEMENT_OVERHEAD_BYTES;
+    if (this.budget.bytes < 0) throw new ValueTooLarge('more than may be read');
   }
 
   take(length: number): Buffer {
-    if (length > this.left) throw new ShortInput(length - this.left);
+    if (length > this.remaining) throw new ShortInput(length - this.remaining);
     this.at += length;
     return this.bytes.subarray(this.at - length, this.at);
   }
 
   u8(): number {
-    if (this.left === 0) throw new ShortInput(1);
+    if (this.remaining === 0) throw new ShortInput(1);
     return this.bytes[this.at++]!;
   }
 
@@ -110,11 +110,11 @@ export class Input {
 
   /** A signed number of 1, 2, 3, 4 or 8 bytes, lowest first, as text. */
   integer(bytes: number): Buffer {
-    const taken = this.take(bytes);
-    return digits(bytes === 8 ? taken.readBigInt64LE() : taken.readIntLE(0, bytes));
+    const encoded = this.take(bytes);
+    return toDecimalBytes(bytes === 8 ? encoded.readBigInt64LE() : encoded.readIntLE(0, bytes));
   }
 }
 
-export function digits(value: number | bigint): Buffer {
+export function toDecimalBytes(value: number | bigint): Buffer {
   return Buffer.from(String(value), 'latin1');
 }

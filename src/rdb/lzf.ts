@@ -10,31 +10,31 @@ import { MalformedValue } from './input.js';
 /** Three packed bytes stand for at most 264. */
 const EXPANSION_MAX = 88;
 
-export function unpackLzf(packed: Buffer, length: number): Buffer {
-  if (length > packed.length * EXPANSION_MAX)
+export function decompressLzf(compressed: Buffer, length: number): Buffer {
+  if (length > compressed.length * EXPANSION_MAX)
     throw new MalformedValue('a packed string that claims too much');
   const out = Buffer.allocUnsafe(length);
   let from = 0;
   let to = 0;
-  while (from < packed.length) {
-    const control = packed[from++]!;
+  while (from < compressed.length) {
+    const control = compressed[from++]!;
     if (control < 32) {
       const end = from + control + 1;
-      if (end > packed.length || to + control + 1 > length) throw broken();
-      while (from < end) out[to++] = packed[from++]!;
+      if (end > compressed.length || to + control + 1 > length) throw corruptData();
+      while (from < end) out[to++] = compressed[from++]!;
       continue;
     }
-    const count = 2 + (control >> 5 === 7 ? 7 + (packed[from++] ?? 0) : control >> 5);
-    if (from >= packed.length) throw broken();
-    let before = to - ((control & 31) << 8) - packed[from++]! - 1;
-    if (before < 0 || to + count > length) throw broken();
+    const count = 2 + (control >> 5 === 7 ? 7 + (compressed[from++] ?? 0) : control >> 5);
+    if (from >= compressed.length) throw corruptData();
+    let reference = to - ((control & 31) << 8) - compressed[from++]! - 1;
+    if (reference < 0 || to + count > length) throw corruptData();
     // Byte by byte: the reference may reach into what it is just writing.
-    for (const end = to + count; to < end; ) out[to++] = out[before++]!;
+    for (const end = to + count; to < end; ) out[to++] = out[reference++]!;
   }
-  if (to !== length) throw broken();
+  if (to !== length) throw corruptData();
   return out;
 }
 
-function broken(): MalformedValue {
+function corruptData(): MalformedValue {
   return new MalformedValue('a packed string that does not unpack to its length');
 }

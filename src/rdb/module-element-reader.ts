@@ -10,30 +10,30 @@ export class ElementReader {
   /** An integer of 64 bits. Redis writes a signed one as if it were unsigned. */
   integer(): bigint {
     const element = this.next();
-    if (element.kind !== 'unsigned' && element.kind !== 'signed') throw unexpected(element);
+    if (element.kind !== 'unsigned' && element.kind !== 'signed') throw unexpectedElement(element);
     return BigInt.asUintN(64, element.value);
   }
 
   /** An integer up to `most`. */
-  count(most = Number.MAX_SAFE_INTEGER): number {
+  count(max = Number.MAX_SAFE_INTEGER): number {
     const value = this.integer();
-    if (value > BigInt(most)) throw new MalformedValue(`${value}, which is too much`);
+    if (value > BigInt(max)) throw new MalformedValue(`${value}, which is too much`);
     return Number(value);
   }
 
   double(): number {
     const element = this.next();
-    if (element.kind !== 'double') throw unexpected(element);
+    if (element.kind !== 'double') throw unexpectedElement(element);
     return element.value;
   }
 
   bytes(): Buffer {
     const element = this.next();
-    if (element.kind !== 'string') throw unexpected(element);
+    if (element.kind !== 'string') throw unexpectedElement(element);
     return element.bytes;
   }
 
-  end(): void {
+  expectEnd(): void {
     if (this.at < this.elements.length) throw new MalformedValue('elements after the end');
   }
 
@@ -44,7 +44,7 @@ export class ElementReader {
   }
 }
 
-function unexpected({ kind }: ModuleElement): MalformedValue {
+function unexpectedElement({ kind }: ModuleElement): MalformedValue {
   return new MalformedValue(`an element of another kind: ${kind}`);
 }
 

@@ -11,7 +11,7 @@ import type { ByteWriter } from '../util/bytes.js';
 import { isModuleKind, type ModuleKind } from '../util/module-kinds.js';
 import { type Input, MalformedValue, ShortInput } from './input.js';
 import { readLength, readLong, readString, writeLength, writeLong, writeString } from './strings.js';
-import type { ModuleElement, Part } from './value.js';
+import type { ModuleElement, ValuePart } from './value.js';
 
 export const MODULE_TYPE = 7;
 
@@ -29,13 +29,13 @@ function readElement(input: Input): ModuleElement | undefined {
     case END:
       return undefined;
     case CODES.signed:
-      return { kind: 'signed', value: BigInt.asIntN(64, charged(input, readLong)) };
+      return { kind: 'signed', value: BigInt.asIntN(64, readNumberCharged(input, readLong)) };
     case CODES.unsigned:
-      return { kind: 'unsigned', value: charged(input, readLong) };
+      return { kind: 'unsigned', value: readNumberCharged(input, readLong) };
     case CODES.float:
-      return { kind: 'float', value: charged(input, (from) => from.take(4).readFloatLE()) };
+      return { kind: 'float', value: readNumberCharged(input, (from) => from.take(4).readFloatLE()) };
     case CODES.double:
-      return { kind: 'double', value: charged(input, (from) => from.take(8).readDoubleLE()) };
+      return { kind: 'double', value: readNumberCharged(input, (from) => from.take(8).readDoubleLE()) };
     case CODES.string:
       return { kind: 'string', bytes: readString(input) };
     default:
@@ -43,14 +43,14 @@ function readElement(input: Input): ModuleElement | undefined {
   }
 }
 
-function charged<Result>(input: Input, read: (input: Input) => Result): Result {
+function readNumberCharged<Result>(input: Input, read: (input: Input) => Result): Result {
   input.charge(NUMBER_BYTES);
   return read(input);
 }
 
 /** Passes over one element; false: it was the end. */
 export function skipElement(input: Input): boolean {
-  return input.whole(() => readElement(input)) !== undefined;
+  return input.atomically(() => readElement(input)) !== undefined;
 }
 
 export interface ModuleId {
@@ -58,7 +58,7 @@ export interface ModuleId {
   readonly version: number;
 }
 
-const CHARACTERS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
+const NAME_ALPHABET = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
 const NAME_LENGTH = 9;
 const VERSION_BITS = 10n;
 
@@ -67,38 +67,38 @@ export function readModuleId(input: Input): ModuleId {
   const name = id >> VERSION_BITS;
   const module = Array.from({ length: NAME_LENGTH }, (_, at) => {
     const bits = (name >> BigInt(6 * (NAME_LENGTH - 1 - at))) & 63n;
-    return CHARACTERS[Number(bits)]!;
+    return NAME_ALPHABET[Number(bits)]!;
   }).join('');
   return { module, version: Number(BigInt.asUintN(Number(VERSION_BITS), id)) };
 }
 
 export function writeModuleId(out: ByteWriter, { module, version }: ModuleId): void {
   let id = 0n;
-  for (const character of module) id = (id << 6n) | BigInt(CHARACTERS.indexOf(character));
+  for (const character of module) id = (id << 6n) | BigInt(NAME_ALPHABET.indexOf(character));
   writeLong(out, (id << VERSION_BITS) | BigInt(version));
 }
 
 /** The parts of a value whose id has been read; there is one at least. */
-export function moduleParts(
+export function modulePartReader(
   input: Input,
   module: ModuleKind,
   version: number,
-): () => (Part & { kind: 'module' }) | undefined {
-  let isOver = false;
+): () => (ValuePart & { kind: 'module' }) | undefined {
+  let isDone = false;
   return () => {
-    if (isOver) return undefined;
+    if (isDone) return undefined;
     const elements: ModuleElement[] = [];
-    isOver = readSome(input, elements);
+    isDone = readAvailableElements(input, elements);
     return { kind: 'module', module, version, elements };
   };
 }
 
 /** Reads the elements that have arrived, at least one. Answers whether the end has come. */
-function readSome(input: Input, into: ModuleElement[]): boolean {
+function readAvailableElements(input: Input, into: ModuleElement[]): boolean {
   const from = input.position;
   try {
     while (into.length < PART_ELEMENTS_MAX && input.position - from < PART_BYTES_MAX) {
-      const element = input.whole(() => readElement(input));
+      const element = input.atomically(() => readElement(input));
       if (element === undefined) return true;
       into.push(element);
     }
@@ -108,13 +108,15 @@ function readSome(input: Input, into: ModuleElement[]): boolean {
   return false;
 }
 
-export function readModuleValue(input: Input): ReturnType<typeof moduleParts> {
+export function readModuleValue(input: Input): ReturnType<typeof modulePartReader> {
   const { module, version } = readModuleId(input);
   if (!isModuleKind(module)) throw new MalformedValue(`a value of the unknown module ${module}`);
-  return moduleParts(input, module, version);
+  return modulePartReader(input, module, version);
 }
 
-export function* moduleElements(elements: Iterable<ModuleElement>): Generator<(out: ByteWriter) => void> {
+export function* moduleElementWriters(
+  elements: Iterable<ModuleElement>,
+): Generator<(out: ByteWriter) => void> {
   for (const element of elements) yield (out) => writeElement(out, element);
   yield (out) => writeLength(out, END);
 }

@@ -23,45 +23,45 @@ export function readTemplate(input: Input, templates: Templates): void {
 type ReadHash = (input: Input, templates: Templates) => readonly Field[];
 
 export const TEMPLATE_HASHES: ReadonlyMap<number, ReadHash> = new Map<number, ReadHash>([
-  [29, (input) => joined(readOwnNames(input), readPacked(input).slice(1))],
+  [29, (input) => zipFields(readInlineNames(input), readListpackString(input).slice(1))],
   [
     30,
     (input, templates) => {
-      const [number, ...values] = readPacked(input);
-      return joined(namesOf(templates, Number(number)), values);
+      const [number, ...values] = readListpackString(input);
+      return zipFields(lookupTemplate(templates, Number(number)), values);
     },
   ],
-  [31, (input) => withValues(input, readOwnNames(input))],
-  [32, (input, templates) => withValues(input, namesOf(templates, readLength(input)))],
+  [31, (input) => readValuesFor(input, readInlineNames(input))],
+  [32, (input, templates) => readValuesFor(input, lookupTemplate(templates, readLength(input)))],
 ]);
 
-function readPacked(input: Input): readonly Buffer[] {
-  return input.inside(readString(input), readListpack);
+function readListpackString(input: Input): readonly Buffer[] {
+  return input.readNested(readString(input), readListpack);
 }
 
 function readNames(input: Input): readonly Buffer[] {
   const names: Buffer[] = [];
-  for (let left = readLength(input); left > 0; left--) names.push(readString(input));
+  for (let remaining = readLength(input); remaining > 0; remaining--) names.push(readString(input));
   return names;
 }
 
-function readOwnNames(input: Input): readonly Buffer[] {
-  const form = readLength(input);
-  if (form > 1) throw new MalformedValue(`names of fields in the unknown form ${form}`);
-  return form === 0 ? readPacked(input) : readNames(input);
+function readInlineNames(input: Input): readonly Buffer[] {
+  const encoding = readLength(input);
+  if (encoding > 1) throw new MalformedValue(`names of fields in the unknown form ${encoding}`);
+  return encoding === 0 ? readListpackString(input) : readNames(input);
 }
 
-function namesOf(templates: Templates, number: number): readonly Buffer[] {
+function lookupTemplate(templates: Templates, number: number): readonly Buffer[] {
   const names = templates.get(number);
   if (names === undefined) throw new MalformedValue(`names of fields that stand nowhere (${number})`);
   return names;
 }
 
-function withValues(input: Input, names: readonly Buffer[]): readonly Field[] {
+function readValuesFor(input: Input, names: readonly Buffer[]): readonly Field[] {
   return names.map((key) => ({ key, value: readString(input) }));
 }
 
-function joined(names: readonly Buffer[], values: readonly Buffer[]): readonly Field[] {
+function zipFields(names: readonly Buffer[], values: readonly Buffer[]): readonly Field[] {
   if (names.length !== values.length) throw new MalformedValue('not as many values as fields');
   return names.map((key, at) => ({ key, value: values[at]! }));
 }

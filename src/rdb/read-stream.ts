@@ -16,13 +16,13 @@ import { readListpack } from './compact-encodings.js';
 import { type Input, MalformedValue } from './input.js';
 import { readLength, readLong, readString } from './strings.js';
 import type {
-  Part,
   StreamConsumer,
   StreamEntry,
   StreamGroup,
+  StreamMetadata,
   StreamPending,
   StreamProducers,
-  StreamRest,
+  ValuePart,
 } from './value.js';
 
 /** Flags of an entry. */
@@ -35,56 +35,56 @@ export interface StreamLayout {
   readonly hasCounters: boolean;
   readonly hasActive: boolean;
   readonly hasProducers?: boolean;
-  readonly hasGivenBack?: boolean;
+  readonly hasReleased?: boolean;
 }
 
-export function readStream(input: Input, layout: StreamLayout): () => Part | undefined {
-  let left: number | undefined = readLength(input);
+export function readStream(input: Input, layout: StreamLayout): () => ValuePart | undefined {
+  let remaining: number | undefined = readLength(input);
   let count = 0;
   return () => {
-    if (left === undefined) return undefined;
-    if (left === 0) {
-      const rest = input.whole(() => readRest(input, layout));
-      left = undefined;
+    if (remaining === undefined) return undefined;
+    if (remaining === 0) {
+      const metadata = input.atomically(() => readMetadata(input, layout));
+      remaining = undefined;
       // Some versions counted wrongly, and Redis itself loads that.
-      return { kind: 'stream', entries: [], rest: input.asBefore ? rest : { ...rest, count } };
+      return { kind: 'stream', entries: [], metadata: input.isLegacy ? metadata : { ...metadata, count } };
     }
-    const entries = input.whole(() => readNode(input));
+    const entries = input.atomically(() => readNode(input));
     count += entries.length;
-    left--;
+    remaining--;
     return { kind: 'stream', entries };
   };
 }
 
 function readNode(input: Input): readonly StreamEntry[] {
-  const firstId = rawId(readString(input));
-  const elements = new Elements(input.inside(readString(input), readListpack));
+  const firstId = decodeRawId(readString(input));
+  const elements = new ListpackCursor(input.readNested(readString(input), readListpack));
   elements.skip(2);
   const fields = elements.take(elements.count());
   elements.skip(1);
   const entries: StreamEntry[] = [];
-  while (elements.left > 0) {
+  while (elements.remaining > 0) {
     const flags = elements.count();
-    const id = idBeyond(firstId, elements.number(), elements.number());
-    const words =
-      (flags & SAME_FIELDS) === 0 ? elements.take(2 * elements.count()) : elements.valuesOf(fields);
+    const id = addIdDelta(firstId, elements.number(), elements.number());
+    const fieldsAndValues =
+      (flags & SAME_FIELDS) === 0 ? elements.take(2 * elements.count()) : elements.takeValuesFor(fields);
     elements.skip(1);
-    if ((flags & DELETED) === 0) entries.push({ id, words });
+    if ((flags & DELETED) === 0) entries.push({ id, fieldsAndValues });
   }
   return entries;
 }
 
-class Elements {
+class ListpackCursor {
   private at = 0;
 
   constructor(private readonly all: readonly Buffer[]) {}
 
-  get left(): number {
+  get remaining(): number {
     return this.all.length - this.at;
   }
 
   take(count: number): readonly Buffer[] {
-    if (count > this.left) throw new MalformedValue('an entry that ends too early');
+    if (count > this.remaining) throw new MalformedValue('an entry that ends too early');
     this.at += count;
     return this.all.slice(this.at - count, this.at);
   }
@@ -93,7 +93,7 @@ class Elements {
     this.take(count);
   }
 
-  valuesOf(fields: readonly Buffer[]): readonly Buffer[] {
+  takeValuesFor(fields: readonly Buffer[]): readonly Buffer[] {
     const values = this.take(fields.length);
     return fields.flatMap((field, i) => [field, values[i]!]);
   }
@@ -111,46 +111,46 @@ class Elements {
   }
 }
 
-const HALF = 64n;
+const SEQUENCE_BITS = 64n;
 
 /** Milliseconds and sequence wrap separately, each at 64 bits. */
-function idBeyond(id: bigint, ms: bigint, sequence: bigint): bigint {
-  return idOf(BigInt.asUintN(64, (id >> HALF) + ms), BigInt.asUintN(64, id + sequence));
+function addIdDelta(id: bigint, ms: bigint, sequence: bigint): bigint {
+  return composeId(BigInt.asUintN(64, (id >> SEQUENCE_BITS) + ms), BigInt.asUintN(64, id + sequence));
 }
 
-function idOf(ms: bigint, sequence: bigint): bigint {
-  return (ms << HALF) | sequence;
+function composeId(ms: bigint, sequence: bigint): bigint {
+  return (ms << SEQUENCE_BITS) | sequence;
 }
 
-function rawId(bytes: Buffer): bigint {
+function decodeRawId(bytes: Buffer): bigint {
   if (bytes.length !== ID_BYTES) throw new MalformedValue(`an id of ${bytes.length} bytes`);
-  return idOf(bytes.readBigUInt64BE(0), bytes.readBigUInt64BE(8));
+  return composeId(bytes.readBigUInt64BE(0), bytes.readBigUInt64BE(8));
 }
 
 function readRawId(input: Input): bigint {
-  return rawId(input.take(ID_BYTES));
+  return decodeRawId(input.take(ID_BYTES));
 }
 
 function readId(input: Input): bigint {
-  return idOf(readLong(input), readLong(input));
+  return composeId(readLong(input), readLong(input));
 }
 
-function readRest(input: Input, layout: StreamLayout): StreamRest {
+function readMetadata(input: Input, layout: StreamLayout): StreamMetadata {
   const count = readLength(input);
   const lastId = readId(input);
   const counters = layout.hasCounters
     ? { firstId: readId(input), maxDeletedId: readId(input), entriesAdded: readLong(input) }
     : undefined;
-  const groups = readMany(input, (from) => readGroup(from, layout));
+  const groups = readList(input, (from) => readGroup(from, layout));
   return { count, lastId, counters, groups, ...(layout.hasProducers && { producers: readProducers(input) }) };
 }
 
 function readProducers(input: Input): StreamProducers {
   const seconds = readLength(input);
   const messagesMax = readLength(input);
-  const messages = readMany(input, () => {
+  const messages = readList(input, () => {
     const producer = readString(input);
-    return readMany(input, () => ({ producer, name: readString(input), id: readId(input) }));
+    return readList(input, () => ({ producer, name: readString(input), id: readId(input) }));
   }).flat();
   readLong(input);
   readLong(input);
@@ -162,21 +162,26 @@ function readGroup(input: Input, layout: StreamLayout): StreamGroup {
     name: readString(input),
     lastId: readId(input),
     entriesRead: layout.hasCounters ? BigInt.asIntN(64, readLong(input)) : undefined,
-    pending: readMany(input, readPending),
-    consumers: readMany(input, (from) => readConsumer(from, layout)),
+    pending: readList(input, readPending),
+    consumers: readList(input, (from) => readConsumer(from, layout)),
   };
-  const givenBack = layout.hasGivenBack ? readMany(input, readRawId) : [];
-  return givenBack.length === 0 ? group : withGivenBack(group, givenBack);
+  const releasedIds = layout.hasReleased ? readList(input, readRawId) : [];
+  return releasedIds.length === 0 ? group : withReleasedEntries(group, releasedIds);
 }
 
-function withGivenBack(group: StreamGroup, ids: readonly bigint[]): StreamGroup {
-  const free = new Set(ids);
-  const [own] = group.consumers.filter(({ name }) => name.length === 0);
-  const nameless = { name: NO_NAME, seenMs: 0, activeMs: undefined, ids: [...(own?.ids ?? []), ...ids] };
+function withReleasedEntries(group: StreamGroup, ids: readonly bigint[]): StreamGroup {
+  const released = new Set(ids);
+  const [existing] = group.consumers.filter(({ name }) => name.length === 0);
+  const placeholder = {
+    name: NO_NAME,
+    seenMs: 0,
+    activeMs: undefined,
+    ids: [...(existing?.ids ?? []), ...ids],
+  };
   return {
     ...group,
-    pending: group.pending.map((one) => (free.has(one.id) ? { ...one, deliveredMs: 0 } : one)),
-    consumers: [...group.consumers.filter((one) => one !== own), nameless],
+    pending: group.pending.map((item) => (released.has(item.id) ? { ...item, deliveredMs: 0 } : item)),
+    consumers: [...group.consumers.filter((item) => item !== existing), placeholder],
   };
 }
 
@@ -192,7 +197,7 @@ function readConsumer(input: Input, { hasActive }: StreamLayout): StreamConsumer
   const name = readString(input);
   const seenMs = readTime(input) ?? 0;
   const activeMs = hasActive ? readTime(input) : seenMs;
-  return { name, seenMs, activeMs, ids: readMany(input, readRawId) };
+  return { name, seenMs, activeMs, ids: readList(input, readRawId) };
 }
 
 /** A time; undefined for -1, which stands for never. */
@@ -202,9 +207,9 @@ function readTime(input: Input): number | undefined {
   return timeMs === -1 ? undefined : timeMs;
 }
 
-function readMany<Result>(input: Input, read: (input: Input) => Result): Result[] {
+function readList<Result>(input: Input, read: (input: Input) => Result): Result[] {
   const all: Result[] = [];
-  for (let left = readLength(input); left > 0; left--) {
+  for (let remaining = readLength(input); remaining > 0; remaining--) {
     input.charge(0);
     all.push(read(input));
   }

@@ -8,108 +8,108 @@
 import { parseDouble } from '../resp/number.js';
 import { pushAll } from '../util/lists.js';
 import { readIntset, readListpack, readZiplist, readZipmap } from './compact-encodings.js';
-import type { Payload } from './dump-payload.js';
+import type { DumpPayload } from './dump-payload.js';
 import { Input, MalformedValue, ShortInput } from './input.js';
 import { MODULE_TYPE, readModuleValue } from './module-value.js';
 import { TEMPLATE_HASHES, type Templates } from './read-hash-template.js';
 import { readStream } from './read-stream.js';
 import { readLength, readString } from './strings.js';
-import { type Field, LATEST_MS, type Part, type Scored } from './value.js';
+import { type Field, KEY_EXPIRY_MS_MAX, type ScoredMember, type ValuePart } from './value.js';
 
 /** Most elements of a part, where they are read one by one. */
 const PART_ELEMENTS_MAX = 1024;
 
 /** The next part; undefined after the last one. */
-export type NextPart = () => Part | undefined;
-type Layout = (input: Input) => NextPart;
+export type NextPart = () => ValuePart | undefined;
+type Decoder = (input: Input) => NextPart;
 type Read<Result> = (input: Input) => Result;
-type MakePart<Element> = (elements: readonly Element[]) => Part;
+type ToPart<Element> = (elements: readonly Element[]) => ValuePart;
 
-const asString: MakePart<Buffer> = ([bytes]) => ({ kind: 'string', bytes: bytes! });
-const asList: MakePart<Buffer> = (elements) => ({ kind: 'list', elements });
-const asSet: MakePart<Buffer> = (elements) => ({ kind: 'set', elements });
-const asHash: MakePart<Field> = (fields) => ({ kind: 'hash', fields });
-const asSorted: MakePart<Scored> = (members) => ({ kind: 'zset', members });
+const asString: ToPart<Buffer> = ([bytes]) => ({ kind: 'string', bytes: bytes! });
+const asList: ToPart<Buffer> = (elements) => ({ kind: 'list', elements });
+const asSet: ToPart<Buffer> = (elements) => ({ kind: 'set', elements });
+const asHash: ToPart<Field> = (fields) => ({ kind: 'hash', fields });
+const asSortedSet: ToPart<ScoredMember> = (members) => ({ kind: 'zset', members });
 
 /** Layouts by a value's first byte. */
-const LAYOUTS: ReadonlyMap<number, Layout> = new Map([
-  [0, lone((input) => [readString(input)], asString)],
-  [1, counted(readString, asList)],
-  [2, counted(readString, asSet)],
-  [3, counted((input) => ({ member: readString(input), score: readTextScore(input) }), asSorted)],
-  [4, counted((input) => ({ key: readString(input), value: readString(input) }), asHash)],
-  [5, counted((input) => ({ member: readString(input), score: readScore(input) }), asSorted)],
+const DECODERS: ReadonlyMap<number, Decoder> = new Map([
+  [0, singlePart((input) => [readString(input)], asString)],
+  [1, countPrefixed(readString, asList)],
+  [2, countPrefixed(readString, asSet)],
+  [3, countPrefixed((input) => ({ member: readString(input), score: readTextScore(input) }), asSortedSet)],
+  [4, countPrefixed((input) => ({ key: readString(input), value: readString(input) }), asHash)],
+  [5, countPrefixed((input) => ({ member: readString(input), score: readScore(input) }), asSortedSet)],
   [MODULE_TYPE, readModuleValue],
-  [9, lone((input) => fieldsOf(inString(readZipmap)(input)), asHash)],
-  [10, lone(inString(readZiplist), asList)],
-  [11, lone(inString(readIntset), asSet)],
-  [12, lone((input) => scoredOf(inString(readZiplist)(input)), asSorted)],
-  [13, lone((input) => fieldsOf(inString(readZiplist)(input)), asHash)],
-  [14, nodes(inString(readZiplist))],
+  [9, singlePart((input) => toFields(inString(readZipmap)(input)), asHash)],
+  [10, singlePart(inString(readZiplist), asList)],
+  [11, singlePart(inString(readIntset), asSet)],
+  [12, singlePart((input) => toScoredMembers(inString(readZiplist)(input)), asSortedSet)],
+  [13, singlePart((input) => toFields(inString(readZiplist)(input)), asHash)],
+  [14, quicklist(inString(readZiplist))],
   [15, (input) => readStream(input, { hasCounters: false, hasActive: false })],
-  [16, lone((input) => fieldsOf(inString(readListpack)(input)), asHash)],
-  [17, lone((input) => scoredOf(inString(readListpack)(input)), asSorted)],
-  [18, nodes(readNode)],
+  [16, singlePart((input) => toFields(inString(readListpack)(input)), asHash)],
+  [17, singlePart((input) => toScoredMembers(inString(readListpack)(input)), asSortedSet)],
+  [18, quicklist(readQuicklistNode)],
   [19, (input) => readStream(input, { hasCounters: true, hasActive: false })],
-  [20, lone(inString(readListpack), asSet)],
+  [20, singlePart(inString(readListpack), asSet)],
   [21, (input) => readStream(input, { hasCounters: true, hasActive: true })],
   [26, (input) => readStream(input, { hasCounters: true, hasActive: true, hasProducers: true })],
   [
     27,
     (input) =>
-      readStream(input, { hasCounters: true, hasActive: true, hasProducers: true, hasGivenBack: true }),
+      readStream(input, { hasCounters: true, hasActive: true, hasProducers: true, hasReleased: true }),
   ],
   // Written by release candidates of Redis 7.4, without the time of the first field.
-  [22, (input) => hashWithTimes(input, (time) => time)],
-  [23, listpackWithTimes],
-  [24, expiringHash],
-  [25, expiringListpack],
+  [22, (input) => readHashWithExpiries(input, (time) => time)],
+  [23, readListpackWithExpiries],
+  [24, readExpiringHash],
+  [25, readExpiringListpack],
 ]);
 /** Valkey uses 22 for another layout than Redis. */
-const VALKEY_LAYOUTS: ReadonlyMap<number, Layout> = new Map([[22, counted(readValkeyField, asHash)]]);
+const VALKEY_DECODERS: ReadonlyMap<number, Decoder> = new Map([[22, countPrefixed(readValkeyField, asHash)]]);
 
 /** Largest type that nodes below VALUES_LEVEL know (cluster/features.ts). */
-const TYPE_MAX_BEFORE = 25;
+const LEGACY_TYPE_MAX = 25;
 const NO_TEMPLATES: Templates = new Map();
 
-function isNewer(type: number): boolean {
-  return type > TYPE_MAX_BEFORE || type === MODULE_TYPE;
+function isUnknownToLegacy(type: number): boolean {
+  return type > LEGACY_TYPE_MAX || type === MODULE_TYPE;
 }
 
-/** Throws ShortInput, with nothing read, when not even the beginning has arrived. `isValkeys` follows from the serialization's version. */
-export function readValue(input: Input, isValkeys = false): NextPart {
-  return input.whole(() => readValueOf(input.u8(), input, isValkeys));
+/** Throws ShortInput, with nothing read, when not even the beginning has arrived. `isValkey` follows from the serialization's version. */
+export function readValue(input: Input, isValkey = false): NextPart {
+  return input.atomically(() => readValueOfType(input.u8(), input, isValkey));
 }
 
 /** Like `readValue`, for callers that have read the type: in a file the key stands behind it. A value without any part is an empty collection. */
-export function readValueOf(
+export function readValueOfType(
   type: number,
   input: Input,
-  isValkeys: boolean,
+  isValkey: boolean,
   templates = NO_TEMPLATES,
 ): NextPart {
-  const layout = (isValkeys ? VALKEY_LAYOUTS.get(type) : undefined) ?? LAYOUTS.get(type);
+  const decoder = (isValkey ? VALKEY_DECODERS.get(type) : undefined) ?? DECODERS.get(type);
   const readHash = TEMPLATE_HASHES.get(type);
-  if ((layout === undefined && readHash === undefined) || (input.asBefore && isNewer(type)))
+  if ((decoder === undefined && readHash === undefined) || (input.isLegacy && isUnknownToLegacy(type)))
     throw new MalformedValue(`a value of the unknown type ${type}`);
-  return layout?.(input) ?? lone((from) => readHash!(from, templates), asHash)(input);
+  return decoder?.(input) ?? singlePart((from) => readHash!(from, templates), asHash)(input);
 }
 
 /** Types of collections that begin with their count. */
-const COUNTED: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 24]);
+const COUNT_PREFIXED_TYPES: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 24]);
 const ELEMENT_BYTES_MIN = 2;
 /** Typical bytes of an element in packed nodes. */
 const ELEMENT_BYTES = 16;
 
 /** Estimates how many elements a value has, without reading them. */
-export function countAbout(value: Buffer): number {
+export function estimateElementCount(value: Buffer): number {
   const type = value[0] ?? 0;
   if (type === 0) return 1;
-  if (!COUNTED.has(type)) return Math.ceil(value.length / ELEMENT_BYTES);
-  const most = value.length / ELEMENT_BYTES_MIN;
+  if (!COUNT_PREFIXED_TYPES.has(type)) return Math.ceil(value.length / ELEMENT_BYTES);
+  const max = value.length / ELEMENT_BYTES_MIN;
   try {
     const input = new Input(value.subarray(type === 24 ? 9 : 1));
-    return Math.min(readLength(input), most);
+    return Math.min(readLength(input), max);
   } catch (thrown) {
     if (thrown instanceof MalformedValue || thrown instanceof ShortInput) return 1;
     throw thrown;
@@ -117,14 +117,14 @@ export function countAbout(value: Buffer): number {
 }
 
 /** Types of hashes whose fields may expire. */
-const EXPIRING: ReadonlySet<number> = new Set([22, 23, 24, 25]);
+const EXPIRING_HASH_TYPES: ReadonlySet<number> = new Set([22, 23, 24, 25]);
 
 /** The fields of such a hash; undefined for any other value, and for one that can't be read. */
-export function fieldsThatExpire({ value, isValkeys }: Payload): readonly Field[] | undefined {
-  if (!EXPIRING.has(value[0]!)) return undefined;
+export function readExpiringHashFields({ value, isValkey }: DumpPayload): readonly Field[] | undefined {
+  if (!EXPIRING_HASH_TYPES.has(value[0]!)) return undefined;
   const fields: Field[] = [];
   try {
-    const next = readValue(new Input(value), isValkeys);
+    const next = readValue(new Input(value), isValkey);
     for (let part = next(); part !== undefined; part = next())
       if (part.kind === 'hash') pushAll(fields, part.fields);
     return fields;
@@ -135,12 +135,12 @@ export function fieldsThatExpire({ value, isValkeys }: Payload): readonly Field[
 }
 
 /** A layout that is read as one part. */
-function lone<Element>(read: Read<readonly Element[]>, part: MakePart<Element>): Layout {
+function singlePart<Element>(read: Read<readonly Element[]>, part: ToPart<Element>): Decoder {
   return (input) => {
     let isRead = false;
     return () => {
       if (isRead) return undefined;
-      const elements = input.whole(() => read(input));
+      const elements = input.atomically(() => read(input));
       isRead = true;
       return elements.length === 0 ? undefined : part(elements);
     };
@@ -148,23 +148,23 @@ function lone<Element>(read: Read<readonly Element[]>, part: MakePart<Element>):
 }
 
 /** A layout of a count and as many elements. */
-function counted<Element>(read: Read<Element>, part: MakePart<Element>): Layout {
+function countPrefixed<Element>(read: Read<Element>, part: ToPart<Element>): Decoder {
   return (input) => {
-    let left = readLength(input);
+    let remaining = readLength(input);
     return () => {
-      if (left === 0) return undefined;
-      const elements = readSome(input, Math.min(left, PART_ELEMENTS_MAX), read);
-      left -= elements.length;
+      if (remaining === 0) return undefined;
+      const elements = readAvailable(input, Math.min(remaining, PART_ELEMENTS_MAX), read);
+      remaining -= elements.length;
       return part(elements);
     };
   };
 }
 
 /** Reads the elements that have arrived, at least one. */
-function readSome<Element>(input: Input, most: number, read: Read<Element>): Element[] {
+function readAvailable<Element>(input: Input, max: number, read: Read<Element>): Element[] {
   const elements: Element[] = [];
   try {
-    while (elements.length < most) elements.push(input.whole(() => read(input)));
+    while (elements.length < max) elements.push(input.atomically(() => read(input)));
   } catch (thrown) {
     if (!(thrown instanceof ShortInput) || elements.length === 0) throw thrown;
   }
@@ -172,15 +172,15 @@ function readSome<Element>(input: Input, most: number, read: Read<Element>): Ele
 }
 
 /** A layout of a list's nodes, each read as a part. Old versions left empty nodes behind. */
-function nodes(read: Read<readonly Buffer[]>): Layout {
+function quicklist(read: Read<readonly Buffer[]>): Decoder {
   return (input) => {
-    let left = readLength(input);
+    let remaining = readLength(input);
     return () => {
-      for (; left > 0; left--) {
-        const elements = input.whole(() => read(input));
-        if (elements.length === 0 && input.asBefore) throw new MalformedValue('a node without elements');
+      for (; remaining > 0; remaining--) {
+        const elements = input.atomically(() => read(input));
+        if (elements.length === 0 && input.isLegacy) throw new MalformedValue('a node without elements');
         if (elements.length === 0) continue;
-        left--;
+        remaining--;
         return asList(elements);
       }
       return undefined;
@@ -189,13 +189,13 @@ function nodes(read: Read<readonly Buffer[]>): Layout {
 }
 
 function inString<Result>(read: Read<Result>): Read<Result> {
-  return (input) => input.inside(readString(input), read);
+  return (input) => input.readNested(readString(input), read);
 }
 
 const PLAIN_NODE = 1;
 const PACKED_NODE = 2;
 
-function readNode(input: Input): readonly Buffer[] {
+function readQuicklistNode(input: Input): readonly Buffer[] {
   const container = readLength(input);
   if (container === PLAIN_NODE) return [readString(input)];
   if (container === PACKED_NODE) return inString(readListpack)(input);
@@ -203,33 +203,33 @@ function readNode(input: Input): readonly Buffer[] {
 }
 
 /** The time at which the first field expires; then each field with its own time, counted from 1 ms before the first, or 0 for never. */
-function expiringHash(input: Input): NextPart {
+function readExpiringHash(input: Input): NextPart {
   const firstMs = readTime(input);
-  return hashWithTimes(input, (offset) => firstMs + offset - 1);
+  return readHashWithExpiries(input, (offset) => firstMs + offset - 1);
 }
 
-function hashWithTimes(input: Input, timeOf: (written: number) => number): NextPart {
+function readHashWithExpiries(input: Input, toExpiryMs: (stored: number) => number): NextPart {
   const readField = (from: Input): Field => {
-    const written = readLength(from);
+    const stored = readLength(from);
     const field = { key: readString(from), value: readString(from) };
-    return written === 0 ? field : { ...field, expireAtMs: checkedTime(timeOf(written)) };
+    return stored === 0 ? field : { ...field, expireAtMs: checkedTime(toExpiryMs(stored)) };
   };
-  return counted(readField, asHash)(input);
+  return countPrefixed(readField, asHash)(input);
 }
 
 /** Times stand as text behind each field and its value, 0 for never. */
-function expiringListpack(input: Input): NextPart {
+function readExpiringListpack(input: Input): NextPart {
   readTime(input);
-  return listpackWithTimes(input);
+  return readListpackWithExpiries(input);
 }
 
-function listpackWithTimes(input: Input): NextPart {
-  return lone((from) => {
+function readListpackWithExpiries(input: Input): NextPart {
+  return singlePart((from) => {
     const elements = inString(readListpack)(from);
     if (elements.length % 3 !== 0) throw new MalformedValue('a part of a field');
     return Array.from({ length: elements.length / 3 }, (_, at): Field => {
       const [key, value, time] = elements.slice(3 * at);
-      return mortal({ key: key!, value: value! }, Number(time!.toString('latin1')), 0);
+      return withExpiry({ key: key!, value: value! }, Number(time!.toString('latin1')), 0);
     });
   }, asHash)(input);
 }
@@ -237,11 +237,11 @@ function listpackWithTimes(input: Input): NextPart {
 function readValkeyField(input: Input): Field {
   const field = { key: readString(input), value: readString(input) };
   const timeMs = Number(input.take(8).readBigInt64LE());
-  return mortal(field, input.asBefore ? timeMs : Math.min(timeMs, LATEST_MS), -1);
+  return withExpiry(field, input.isLegacy ? timeMs : Math.min(timeMs, KEY_EXPIRY_MS_MAX), -1);
 }
 
-function mortal(field: Field, expireAtMs: number, never: number): Field {
-  if (expireAtMs === never) return field;
+function withExpiry(field: Field, expireAtMs: number, noExpiry: number): Field {
+  if (expireAtMs === noExpiry) return field;
   return { ...field, expireAtMs: checkedTime(expireAtMs) };
 }
 
@@ -254,40 +254,40 @@ function checkedTime(timeMs: number): number {
   return timeMs;
 }
 
-function fieldsOf(elements: readonly Buffer[]): Field[] {
-  return inPairs(elements, (key, value) => ({ key, value }));
+function toFields(elements: readonly Buffer[]): Field[] {
+  return mapPairs(elements, (key, value) => ({ key, value }));
 }
 
-function scoredOf(elements: readonly Buffer[]): Scored[] {
-  return inPairs(elements, (member, score) => ({
+function toScoredMembers(elements: readonly Buffer[]): ScoredMember[] {
+  return mapPairs(elements, (member, score) => ({
     member,
-    score: checked(parseDouble(score.toString('latin1'))),
+    score: checkedScore(parseDouble(score.toString('latin1'))),
   }));
 }
 
-function inPairs<Result>(
+function mapPairs<Result>(
   elements: readonly Buffer[],
-  make: (one: Buffer, other: Buffer) => Result,
+  toPair: (first: Buffer, second: Buffer) => Result,
 ): Result[] {
   if (elements.length % 2 === 1) throw new MalformedValue('half a pair');
   return Array.from({ length: elements.length / 2 }, (_, at) =>
-    make(elements[2 * at]!, elements[2 * at + 1]!),
+    toPair(elements[2 * at]!, elements[2 * at + 1]!),
   );
 }
 
 /** Lengths that stand for scores without digits. */
-const ODD_SCORES: Readonly<Record<number, number>> = { 253: Number.NaN, 254: Infinity, 255: -Infinity };
+const SPECIAL_SCORES: Readonly<Record<number, number>> = { 253: Number.NaN, 254: Infinity, 255: -Infinity };
 
 function readTextScore(input: Input): number {
   const length = input.u8();
-  return checked(ODD_SCORES[length] ?? parseDouble(input.take(length).toString('latin1')));
+  return checkedScore(SPECIAL_SCORES[length] ?? parseDouble(input.take(length).toString('latin1')));
 }
 
 function readScore(input: Input): number {
-  return checked(input.take(8).readDoubleLE());
+  return checkedScore(input.take(8).readDoubleLE());
 }
 
-function checked(score: number | undefined): number {
+function checkedScore(score: number | undefined): number {
   if (score === undefined || Number.isNaN(score)) throw new MalformedValue('a score that is no number');
   return score;
 }

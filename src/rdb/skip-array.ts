@@ -10,13 +10,13 @@ import { readLength, readLong, readString } from './strings.js';
 const NUMBER_BYTES = 8;
 
 /** Returns a function that passes over one element; it answers false at the end. */
-export function beginArray(input: Input): () => boolean {
-  let left = readLength(input);
+export function beginSkippingArray(input: Input): () => boolean {
+  let remaining = readLength(input);
   if (readLength(input) === 1) readLong(input);
   return () => {
-    if (left === 0) return false;
-    input.whole(() => skipElement(input));
-    left--;
+    if (remaining === 0) return false;
+    input.atomically(() => skipElement(input));
+    remaining--;
     return true;
   };
 }

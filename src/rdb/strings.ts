@@ -9,11 +9,11 @@
  */
 import type { ByteWriter } from '../util/bytes.js';
 import { type Input, MalformedValue } from './input.js';
-import { unpackLzf } from './lzf.js';
+import { decompressLzf } from './lzf.js';
 
-const LONG = 0x81;
-const NUMBER_BYTES = [1, 2, 4];
-const PACKED = 3;
+const LENGTH_64 = 0x81;
+const INTEGER_BYTES = [1, 2, 4];
+const LZF_ENCODING = 3;
 /** Redis' own limit. */
 const STRING_BYTES_MAX = 512 * 1024 * 1024;
 
@@ -28,7 +28,7 @@ function readPrefix(input: Input, first = input.u8()): Prefix {
   if (isEncoded || first < 0x40) return { isEncoded, value: first & 0x3f };
   if (first < 0x80) return { isEncoded, value: ((first & 0x3f) << 8) | input.u8() };
   if (first === 0x80) return { isEncoded, value: input.take(4).readUInt32BE() };
-  if (first !== LONG) throw new MalformedValue(`a length that begins with ${first}`);
+  if (first !== LENGTH_64) throw new MalformedValue(`a length that begins with ${first}`);
   const value = Number(input.take(8).readBigUInt64BE());
   if (!Number.isSafeInteger(value)) throw new MalformedValue(`a length of ${value}`);
   return { isEncoded, value };
@@ -43,7 +43,7 @@ export function readLength(input: Input): number {
 /** A number of up to 64 bits that stands where a length might. */
 export function readLong(input: Input): bigint {
   const first = input.u8();
-  if (first === LONG) return input.take(8).readBigUInt64BE();
+  if (first === LENGTH_64) return input.take(8).readBigUInt64BE();
   const { isEncoded, value } = readPrefix(input, first);
   if (isEncoded) throw new MalformedValue('a string instead of a number');
   return BigInt(value);
@@ -52,7 +52,7 @@ export function readLong(input: Input): bigint {
 export function writeLong(out: ByteWriter, value: bigint): void {
   if (value < 2n ** 32n) return writeLength(out, Number(value));
   out
-    .u8(LONG)
+    .u8(LENGTH_64)
     .u32(Number(value >> 32n))
     .u32(Number(value & 0xffffffffn));
 }
@@ -60,26 +60,26 @@ export function writeLong(out: ByteWriter, value: bigint): void {
 export function readString(input: Input): Buffer {
   const { isEncoded, value } = readPrefix(input);
   if (!isEncoded) return takeString(input, value);
-  const bytes = NUMBER_BYTES[value];
+  const bytes = INTEGER_BYTES[value];
   if (bytes !== undefined) {
     input.charge(bytes);
     return input.integer(bytes);
   }
-  if (value !== PACKED) throw new MalformedValue(`a string of the unknown encoding ${value}`);
-  const packedBytes = readLength(input);
-  const length = checked(readLength(input));
-  const packed = input.take(checked(packedBytes));
+  if (value !== LZF_ENCODING) throw new MalformedValue(`a string of the unknown encoding ${value}`);
+  const compressedLength = readLength(input);
+  const length = checkedLength(readLength(input));
+  const compressed = input.take(checkedLength(compressedLength));
   input.charge(length);
-  return unpackLzf(packed, length);
+  return decompressLzf(compressed, length);
 }
 
 function takeString(input: Input, length: number): Buffer {
-  const bytes = input.take(checked(length));
+  const bytes = input.take(checkedLength(length));
   input.charge(length);
   return bytes;
 }
 
-function checked(length: number): number {
+function checkedLength(length: number): number {
   if (length > STRING_BYTES_MAX) throw new MalformedValue(`a string of ${length} bytes`);
   return length;
 }
@@ -88,7 +88,7 @@ export function writeLength(out: ByteWriter, length: number): void {
   if (length < 0x40) out.u8(length);
   else if (length < 0x4000) out.u16(0x4000 | length);
   else if (length < 2 ** 32) out.u8(0x80).u32(length);
-  else out.u8(LONG).u64(length);
+  else out.u8(LENGTH_64).u64(length);
 }
 
 export function writeString(out: ByteWriter, bytes: Buffer): void {

@@ -5,23 +5,23 @@
 import type { ModuleKind } from '../util/module-kinds.js';
 
 /** Year 144,683. Talus keeps later times inexactly, and a live import adds to them (import-export/target/deferred-expiries.ts), so later ones become this one. */
-export const LATEST_MS = 2 ** 52;
+export const KEY_EXPIRY_MS_MAX = 2 ** 52;
 
 /** Year 4199: the latest expiry that Redis accepts for a hash field. Valkey, and earlier versions of Talus, store later ones. */
-export const LATEST_FIELD_MS = 2 ** 46 - 1;
+export const FIELD_EXPIRY_MS_MAX = 2 ** 46 - 1;
 
 export type Value =
   | { readonly kind: 'string'; readonly bytes: Buffer }
   | { readonly kind: 'list' | 'set'; readonly elements: Iterable<Buffer>; readonly count: number }
-  /** `firstDeathMs` is set when fields expire: the time of the first. */
+  /** `firstExpiryMs` is set when fields expire: the time of the first. */
   | {
       readonly kind: 'hash';
       readonly fields: Iterable<Field>;
       readonly count: number;
-      readonly firstDeathMs?: number;
+      readonly firstExpiryMs?: number;
     }
-  | { readonly kind: 'zset'; readonly members: Iterable<Scored>; readonly count: number }
-  | { readonly kind: 'stream'; readonly entries: Iterable<StreamEntry>; readonly rest: StreamRest }
+  | { readonly kind: 'zset'; readonly members: Iterable<ScoredMember>; readonly count: number }
+  | { readonly kind: 'stream'; readonly entries: Iterable<StreamEntry>; readonly metadata: StreamMetadata }
   /** `version` is that of the module's own encoding. */
   | {
       readonly kind: 'module';
@@ -31,13 +31,13 @@ export type Value =
     };
 
 /** A string, or some elements of a collection. Names may occur in it twice: nothing has checked that. */
-export type Part =
+export type ValuePart =
   | { readonly kind: 'string'; readonly bytes: Buffer }
   | { readonly kind: 'list' | 'set'; readonly elements: readonly Buffer[] }
   | { readonly kind: 'hash'; readonly fields: readonly Field[] }
-  | { readonly kind: 'zset'; readonly members: readonly Scored[] }
+  | { readonly kind: 'zset'; readonly members: readonly ScoredMember[] }
   /** `rest` comes with the last part. */
-  | { readonly kind: 'stream'; readonly entries: readonly StreamEntry[]; readonly rest?: StreamRest }
+  | { readonly kind: 'stream'; readonly entries: readonly StreamEntry[]; readonly metadata?: StreamMetadata }
   | {
       readonly kind: 'module';
       readonly module: ModuleKind;
@@ -57,7 +57,7 @@ export interface Field {
   readonly expireAtMs?: number;
 }
 
-export interface Scored {
+export interface ScoredMember {
   readonly member: Buffer;
   readonly score: number;
 }
@@ -66,11 +66,11 @@ export interface Scored {
 export interface StreamEntry {
   readonly id: bigint;
   /** Fields and values by turns. */
-  readonly words: readonly Buffer[];
+  readonly fieldsAndValues: readonly Buffer[];
 }
 
 /** Everything of a stream except its entries. */
-export interface StreamRest {
+export interface StreamMetadata {
   readonly count: number;
   readonly lastId: bigint;
   /** Undefined when the writer's version didn't know them. */

@@ -5,20 +5,20 @@ import type { ByteWriter } from '../util/bytes.js';
 import { ListpackWriter } from './listpack-writer.js';
 import type { StreamLayout } from './read-stream.js';
 import { writeLength, writeLong, writeString } from './strings.js';
-import type { StreamEntry, StreamGroup, StreamRest } from './value.js';
+import type { StreamEntry, StreamGroup, StreamMetadata } from './value.js';
 
 /** Redis' default number of entries in a node. */
 const NODE_ENTRIES = 100;
 const SAME_FIELDS = 2n;
-const HALF = 64n;
+const SEQUENCE_BITS = 64n;
 const NEVER = -1;
 
-export function* streamParts(
+export function* streamWriters(
   entries: Iterable<StreamEntry>,
-  rest: StreamRest,
+  metadata: StreamMetadata,
   layout: StreamLayout,
 ): Generator<(out: ByteWriter) => void, void> {
-  yield (out) => writeLength(out, Math.ceil(rest.count / NODE_ENTRIES));
+  yield (out) => writeLength(out, Math.ceil(metadata.count / NODE_ENTRIES));
   let node: StreamEntry[] = [];
   for (const entry of entries) {
     node.push(entry);
@@ -28,42 +28,43 @@ export function* streamParts(
     yield (out) => writeNode(out, full);
   }
   if (node.length > 0) yield (out) => writeNode(out, node);
-  yield (out) => writeRest(out, rest, layout);
+  yield (out) => writeMetadata(out, metadata, layout);
 }
 
 function writeNode(out: ByteWriter, entries: readonly StreamEntry[]): void {
   const [first] = entries;
-  const fields = first!.words.filter((_, at) => at % 2 === 0);
-  const list = new ListpackWriter();
-  for (const number of [entries.length, 0, fields.length]) list.number(BigInt(number));
-  for (const field of fields) list.text(field);
-  list.number(0n);
-  for (const entry of entries) writeEntry(list, entry, first!.id, fields);
-  writeString(out, rawId(first!.id));
-  writeString(out, list.finish());
+  const fields = first!.fieldsAndValues.filter((_, at) => at % 2 === 0);
+  const listpack = new ListpackWriter();
+  for (const number of [entries.length, 0, fields.length]) listpack.addInteger(BigInt(number));
+  for (const field of fields) listpack.addString(field);
+  listpack.addInteger(0n);
+  for (const entry of entries) writeEntry(listpack, entry, first!.id, fields);
+  writeString(out, encodeRawId(first!.id));
+  writeString(out, listpack.finish());
 }
 
 function writeEntry(
-  list: ListpackWriter,
-  { id, words }: StreamEntry,
+  listpack: ListpackWriter,
+  { id, fieldsAndValues }: StreamEntry,
   firstId: bigint,
   fields: readonly Buffer[],
 ): void {
-  const isSame =
-    words.length === 2 * fields.length && fields.every((field, at) => field.equals(words[2 * at]!));
-  const before = list.count;
-  list.number(isSame ? SAME_FIELDS : 0n);
-  list.number(BigInt.asIntN(64, (id >> HALF) - (firstId >> HALF)));
-  list.number(BigInt.asIntN(64, id - firstId));
-  if (!isSame) list.number(BigInt(words.length / 2));
-  words.forEach((word, at) => {
-    if (!isSame || at % 2 === 1) list.text(word);
+  const hasSameFields =
+    fieldsAndValues.length === 2 * fields.length &&
+    fields.every((field, at) => field.equals(fieldsAndValues[2 * at]!));
+  const countBefore = listpack.count;
+  listpack.addInteger(hasSameFields ? SAME_FIELDS : 0n);
+  listpack.addInteger(BigInt.asIntN(64, (id >> SEQUENCE_BITS) - (firstId >> SEQUENCE_BITS)));
+  listpack.addInteger(BigInt.asIntN(64, id - firstId));
+  if (!hasSameFields) listpack.addInteger(BigInt(fieldsAndValues.length / 2));
+  fieldsAndValues.forEach((item, at) => {
+    if (!hasSameFields || at % 2 === 1) listpack.addString(item);
   });
-  list.number(BigInt(list.count - before));
+  listpack.addInteger(BigInt(listpack.count - countBefore));
 }
 
-function writeRest(out: ByteWriter, rest: StreamRest, layout: StreamLayout): void {
-  const { count, lastId, counters, groups } = rest;
+function writeMetadata(out: ByteWriter, metadata: StreamMetadata, layout: StreamLayout): void {
+  const { count, lastId, counters, groups } = metadata;
   writeLength(out, count);
   writeId(out, lastId);
   if (layout.hasCounters) {
@@ -82,32 +83,32 @@ function writeGroup(out: ByteWriter, group: StreamGroup, { hasCounters, hasActiv
   if (hasCounters) writeLong(out, BigInt.asUintN(64, entriesRead!));
   writeLength(out, pending.length);
   for (const { id, deliveredMs, deliveries } of pending) {
-    out.raw(rawId(id)).raw(timeBytes(deliveredMs));
+    out.raw(encodeRawId(id)).raw(encodeTimestamp(deliveredMs));
     writeLong(out, BigInt.asUintN(64, deliveries));
   }
   writeLength(out, consumers.length);
   for (const consumer of consumers) {
     writeString(out, consumer.name);
-    out.raw(timeBytes(consumer.seenMs));
-    if (hasActive) out.raw(timeBytes(consumer.activeMs ?? NEVER));
+    out.raw(encodeTimestamp(consumer.seenMs));
+    if (hasActive) out.raw(encodeTimestamp(consumer.activeMs ?? NEVER));
     writeLength(out, consumer.ids.length);
-    for (const id of consumer.ids) out.raw(rawId(id));
+    for (const id of consumer.ids) out.raw(encodeRawId(id));
   }
 }
 
 function writeId(out: ByteWriter, id: bigint): void {
-  writeLong(out, id >> HALF);
+  writeLong(out, id >> SEQUENCE_BITS);
   writeLong(out, BigInt.asUintN(64, id));
 }
 
-function rawId(id: bigint): Buffer {
+function encodeRawId(id: bigint): Buffer {
   const bytes = Buffer.allocUnsafe(16);
-  bytes.writeBigUInt64BE(id >> HALF, 0);
+  bytes.writeBigUInt64BE(id >> SEQUENCE_BITS, 0);
   bytes.writeBigUInt64BE(BigInt.asUintN(64, id), 8);
   return bytes;
 }
 
-export function timeBytes(timeMs: number): Buffer {
+export function encodeTimestamp(timeMs: number): Buffer {
   const bytes = Buffer.allocUnsafe(8);
   bytes.writeBigInt64LE(BigInt(timeMs));
   return bytes;

@@ -3,10 +3,10 @@
  * expire, have layouts that older versions don't know (dump-payload.ts).
  */
 import { ByteWriter } from '../util/bytes.js';
-import { MODULE_TYPE, moduleElements, writeModuleId } from './module-value.js';
+import { MODULE_TYPE, moduleElementWriters, writeModuleId } from './module-value.js';
 import { writeLength, writeString } from './strings.js';
 import type { Field, Value } from './value.js';
-import { streamParts, timeBytes } from './write-stream.js';
+import { encodeTimestamp, streamWriters } from './write-stream.js';
 
 /** A chunk is finished as soon as it is this long. The last element may make it longer. */
 const CHUNK_BYTES = 65_536;
@@ -18,26 +18,26 @@ const STREAM = 19;
 /** Also has the time at which consumers last got something. Only Redis 7.2 and later read it. */
 const NEWEST_STREAM = 21;
 
-/** Writes the value in chunks, and reads its elements only as chunks are taken. `isNewest`: the reader knows all layouts of this version. */
-export function writeValue(value: Value, isNewest = false): Generator<Buffer, void> {
+/** Writes the value in chunks, and reads its elements only as chunks are taken. `useNewestEncoding`: the reader knows all layouts of this version. */
+export function writeValue(value: Value, useNewestEncoding = false): Generator<Buffer, void> {
   const out = new ByteWriter();
-  const streamType = streamTypeOf(value, isNewest);
+  const streamType = chooseStreamType(value, useNewestEncoding);
   if (value.kind === 'stream') out.u8(streamType);
   else if (value.kind === 'module') writeModuleId(out.u8(MODULE_TYPE), value);
   else if (value.kind === 'string') writeString(out.u8(TYPES.string), value.bytes);
-  else writeHead(out, value);
+  else writeCollectionHeader(out, value);
   return writeElements(value, out, streamType);
 }
 
 /** Writes what stands before a collection's elements. */
-export function writeHead(
+export function writeCollectionHeader(
   out: ByteWriter,
   value: Pick<Exclude<Value, { kind: 'module' | 'string' | 'stream' }>, 'count' | 'kind'> & {
-    firstDeathMs?: number;
+    firstExpiryMs?: number;
   },
 ): void {
-  if (value.firstDeathMs === undefined) out.u8(TYPES[value.kind]);
-  else out.u8(EXPIRING_HASH).raw(timeBytes(value.firstDeathMs));
+  if (value.firstExpiryMs === undefined) out.u8(TYPES[value.kind]);
+  else out.u8(EXPIRING_HASH).raw(encodeTimestamp(value.firstExpiryMs));
   writeLength(out, value.count);
 }
 
@@ -47,7 +47,7 @@ export function* writeElements(
   out = new ByteWriter(),
   streamType = STREAM,
 ): Generator<Buffer, void> {
-  for (const write of elementsOf(value, streamType)) {
+  for (const write of elementWriters(value, streamType)) {
     write(out);
     if (out.length < CHUNK_BYTES) continue;
     yield out.finish();
@@ -56,12 +56,12 @@ export function* writeElements(
   if (out.length > 0) yield out.finish();
 }
 
-function streamTypeOf(value: Value, isNewest: boolean): number {
-  if (value.kind === 'stream' && value.rest.counters === undefined) return OLDEST_STREAM;
-  return isNewest ? NEWEST_STREAM : STREAM;
+function chooseStreamType(value: Value, useNewestEncoding: boolean): number {
+  if (value.kind === 'stream' && value.metadata.counters === undefined) return OLDEST_STREAM;
+  return useNewestEncoding ? NEWEST_STREAM : STREAM;
 }
 
-function* elementsOf(value: Value, streamType: number): Generator<(out: ByteWriter) => void, void> {
+function* elementWriters(value: Value, streamType: number): Generator<(out: ByteWriter) => void, void> {
   switch (value.kind) {
     case 'string':
       return;
@@ -70,36 +70,36 @@ function* elementsOf(value: Value, streamType: number): Generator<(out: ByteWrit
       for (const element of value.elements) yield (out) => writeString(out, element);
       return;
     case 'hash':
-      for (const field of value.fields) yield (out) => writeField(out, field, value.firstDeathMs);
+      for (const field of value.fields) yield (out) => writeField(out, field, value.firstExpiryMs);
       return;
     case 'stream':
-      yield* streamParts(value.entries, value.rest, {
+      yield* streamWriters(value.entries, value.metadata, {
         hasCounters: streamType >= STREAM,
         hasActive: streamType === NEWEST_STREAM,
       });
       return;
     case 'module':
-      return yield* moduleElements(value.elements);
+      return yield* moduleElementWriters(value.elements);
     case 'zset':
       for (const { member, score } of value.members) {
         yield (out) => {
           writeString(out, member);
-          out.raw(scoreBytes(score));
+          out.raw(encodeScore(score));
         };
       }
   }
 }
 
 /** Times count from 1 ms before the first, because 0 stands for never. */
-function writeField(out: ByteWriter, { key, value, expireAtMs }: Field, firstDeathMs?: number): void {
-  if (firstDeathMs !== undefined) {
-    writeLength(out, expireAtMs === undefined ? 0 : 1 + expireAtMs - firstDeathMs);
+function writeField(out: ByteWriter, { key, value, expireAtMs }: Field, firstExpiryMs?: number): void {
+  if (firstExpiryMs !== undefined) {
+    writeLength(out, expireAtMs === undefined ? 0 : 1 + expireAtMs - firstExpiryMs);
   }
   writeString(out, key);
   writeString(out, value);
 }
 
-function scoreBytes(score: number): Buffer {
+function encodeScore(score: number): Buffer {
   const bytes = Buffer.allocUnsafe(8);
   bytes.writeDoubleLE(score);
   return bytes;

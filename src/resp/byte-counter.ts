@@ -3,7 +3,7 @@ import { encodeReply, type Protocol } from './encoder.js';
 import type { Reply } from './reply.js';
 import type { ReplySink } from './writer.js';
 
-const LINE_END_BYTES = 2;
+const CRLF_BYTES = 2;
 
 class ByteCounter implements ReplySink {
   bytes = 0;
@@ -13,11 +13,11 @@ class ByteCounter implements ReplySink {
   }
 
   crlf(): void {
-    this.bytes += LINE_END_BYTES;
+    this.bytes += CRLF_BYTES;
   }
 
-  head(_marker: number, count: number): void {
-    this.bytes += 1 + String(count).length + LINE_END_BYTES;
+  header(_marker: number, count: number): void {
+    this.bytes += 1 + String(count).length + CRLF_BYTES;
   }
 
   text(text: string): void {

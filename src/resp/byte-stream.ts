@@ -8,7 +8,7 @@ export interface ByteStream {
   /** Bytes that were written and not yet given to the network. Each time that a write has brought it back to zero, `drained` is called, later. */
   readonly unsentBytes: number;
   /** Calls `stuck` once if the client takes none of the unsent bytes for this long. Replaces an earlier watch. */
-  watch(silenceMs: number): void;
+  watch(timeoutMs: number): void;
   /** Stops calls of `received` until `resume`, except for bytes that were on their way. */
   pause(): void;
   resume(): void;

@@ -12,21 +12,21 @@
  *   request is taken up with more than `replyBytesSoft` unread; one that writes all before it reads is allowed more (unread-allowance.ts). A
  *   connection on which more than `replyBytesMax` waits is cut, as Redis' client-output-buffer-limit does.
  * - What is pushed has a bound of its own, `pushBytesMax`.
- * - In one turn at most `requestsPerTurnMax` requests are taken up, so that a long pipeline starves no other client, and with those of the
+ * - In one turn at most `requestsPerIterationMax` requests are taken up, so that a long pipeline starves no other client, and with those of the
  *   other connections no more than the turn allows (fair-scheduler.ts); what they answered leaves in as few writes as `replyBatchBytes` allows.
  * - After `closed` or a kill nothing is written, and answers still to come are dropped.
  */
 import type { ByteStream } from './byte-stream.js';
 import type { Protocol } from './encoder.js';
 import type { FairScheduler } from './fair-scheduler.js';
-import type { ConnectionOptions, Ending, RequestHandler } from './handler.js';
-import type { ReplyPlace } from './output-queue.js';
-import { Outgoing } from './output-queue.js';
+import type { Completion, ConnectionOptions, RequestHandler } from './handler.js';
+import type { PendingReply } from './output-queue.js';
+import { OutputQueue } from './output-queue.js';
 import { ProtocolError, RequestParser } from './parser.js';
 import { error, type Reply } from './reply.js';
-import type { Answered } from './reply-batcher.js';
+import type { BatchedClient } from './reply-batcher.js';
 import type { ReplySharing } from './reply-sharing.js';
-import type { HeldReplies } from './reply-throttle.js';
+import type { ReplyThrottle } from './reply-throttle.js';
 import { ReplyWriter } from './writer.js';
 
 export type { ConnectionOptions, RequestHandler } from './handler.js';
@@ -47,21 +47,21 @@ export class Connection {
   requests = 0;
 
   private readonly handler: RequestHandler;
-  private readonly turns: FairScheduler;
+  private readonly scheduler: FairScheduler;
   private readonly parser: RequestParser;
-  private readonly turn = (): void => this.runTurn();
-  private readonly send = (): void => this.sendAnswers();
-  private readonly answered: Answered = { round: 0, send: this.send };
+  private readonly processCallback = (): void => this.processRequests();
+  private readonly sendCallback = (): void => this.sendReplies();
+  private readonly batchEntry: BatchedClient = { round: 0, send: this.sendCallback };
 
   private state: State = 'open';
-  private speaks: Protocol = 2;
-  private readonly outgoing: Outgoing;
+  private currentProtocol: Protocol = 2;
+  private readonly outgoing: OutputQueue;
   /** The request that is being handed to the handler, and the one that holds up the parsing. */
-  private starting: ReplyPlace | undefined;
-  private held: ReplyPlace | undefined;
-  private turnDue = false;
-  private sendDue = false;
-  private inTurn = false;
+  private dispatching: PendingReply | undefined;
+  private blockingReply: PendingReply | undefined;
+  private isProcessScheduled = false;
+  private isSendScheduled = false;
+  private isProcessing = false;
   /** True when the last turn stopped before it had taken all of the input. */
   private stalled = false;
   private paused = false;
@@ -76,22 +76,27 @@ export class Connection {
     this.id = options.id;
     this.remoteAddress = options.remoteAddress;
     this.localAddress = options.localAddress;
-    this.turns = options.turns;
-    this.outgoing = new Outgoing(stream, options.limits, options.writer ?? new ReplyWriter(), options.turns);
+    this.scheduler = options.scheduler;
+    this.outgoing = new OutputQueue(
+      stream,
+      options.limits,
+      options.writer ?? new ReplyWriter(),
+      options.scheduler,
+    );
     this.parser = new RequestParser(options.limits.parser);
     this.handler = open(this);
   }
 
   // --- for the handler -------------------------------------------------------------------------------------
   get protocol(): Protocol {
-    return this.speaks;
+    return this.currentProtocol;
   }
 
   /** Holds for the reply to the request that sets it (HELLO) and for all later ones, never for an earlier one. */
   set protocol(protocol: Protocol) {
-    this.speaks = protocol;
-    const asking = this.starting ?? this.held;
-    if (asking !== undefined) asking.protocol = protocol;
+    this.currentProtocol = protocol;
+    const pending = this.dispatching ?? this.blockingReply;
+    if (pending !== undefined) pending.protocol = protocol;
   }
 
   /** Whether the client has logged in: before that the parser's limits are lower. */
@@ -103,12 +108,12 @@ export class Connection {
     this.parser.authenticated = authenticated;
   }
 
-  /** Sends a message that answers no request: behind the replies that are there, never inside one. `behindAll`: also behind those to come. */
-  push(message: Reply, behindAll = false): void {
+  /** Sends a message that answers no request: behind the replies that are there, never inside one. `afterPending`: also behind those to come. */
+  push(message: Reply, afterPending = false): void {
     if (this.state !== 'open') return;
-    if (!this.outgoing.push(message, this.speaks, behindAll))
-      this.cut('it leaves more unread than subscriber-output-buffer-max');
-    else if (this.outgoing.ready) this.goOn();
+    if (!this.outgoing.push(message, this.currentProtocol, afterPending))
+      this.disconnect('it leaves more unread than subscriber-output-buffer-max');
+    else if (this.outgoing.ready) this.onReplyReady();
   }
 
   /** Takes up no further request, answers those taken up, then closes (QUIT, shutdown). */
@@ -121,7 +126,7 @@ export class Connection {
   /** Closes now; what was not sent is lost (CLIENT KILL, broken bounds). */
   kill(): void {
     this.stream.destroy();
-    if (this.state !== 'closed') this.shut();
+    if (this.state !== 'closed') this.markClosed();
   }
 
   get bytesSent(): number {
@@ -129,12 +134,12 @@ export class Connection {
   }
 
   /** Large replies that all clients together have not read yet. Checked before another one is made. */
-  get heldReplies(): HeldReplies {
-    return this.turns.held;
+  get replyThrottle(): ReplyThrottle {
+    return this.scheduler.replyThrottle;
   }
 
   get replySharing(): ReplySharing | undefined {
-    return this.turns.sharing;
+    return this.scheduler.replySharing;
   }
 
   /** Requests that were taken up and whose replies have not been given to the stream. */
@@ -157,11 +162,11 @@ export class Connection {
     this.bytesReceived += chunk.length;
     if (this.state !== 'open') return;
     this.parser.feed(chunk);
-    if (!this.turnDue && this.mayTakeUp()) return this.runTurn();
+    if (!this.isProcessScheduled && this.mayDispatch()) return this.processRequests();
     // Reading goes on while a client waits for an answer: else its disconnection would not be noticed.
-    const readsOn = this.turnDue || this.held !== undefined;
-    if (!readsOn || this.parser.bufferedBytes > READ_AHEAD_BYTES) this.pauseReading();
-    if (!this.turnDue) this.stall();
+    const keepsReading = this.isProcessScheduled || this.blockingReply !== undefined;
+    if (!keepsReading || this.parser.bufferedBytes > READ_AHEAD_BYTES) this.pauseReading();
+    if (!this.isProcessScheduled) this.stall();
   }
 
   /** The stream has sent all that was written. */
@@ -171,10 +176,10 @@ export class Connection {
   }
 
   /** The client has taken nothing for as long as the stream was set to watch. */
-  stuck(): void {
+  onStallTimeout(): void {
     if (this.state !== 'open' || !this.stalled) return;
-    if (this.mayTakeUp() || this.outgoing.stuck()) this.schedule();
-    else this.cut('it reads none of its replies');
+    if (this.mayDispatch() || this.outgoing.growAllowance()) this.schedule();
+    else this.disconnect('it reads none of its replies');
   }
 
   /** The client will send no more, but may still read: it gets its answers. */
@@ -186,54 +191,56 @@ export class Connection {
 
   /** The stream is gone. */
   closed(): void {
-    if (this.state !== 'closed') this.shut();
+    if (this.state !== 'closed') this.markClosed();
   }
 
   // --- inside ----------------------------------------------------------------------------------------------
-  private schedule(isFirst = false): void {
-    if (this.turnDue || this.inTurn || this.state === 'closed') return;
-    this.turnDue = true;
-    if (isFirst) this.turns.deferFirst(this.turn);
-    else this.turns.defer(this.turn);
+  private schedule(hasPriority = false): void {
+    if (this.isProcessScheduled || this.isProcessing || this.state === 'closed') return;
+    this.isProcessScheduled = true;
+    if (hasPriority) this.scheduler.deferFirst(this.processCallback);
+    else this.scheduler.defer(this.processCallback);
   }
 
   /** Sends what is ready, takes up what may be taken up, sends what that made ready. */
-  private runTurn(): void {
-    this.turnDue = false;
-    this.inTurn = true;
+  private processRequests(): void {
+    this.isProcessScheduled = false;
+    this.isProcessing = true;
     const before = this.requests + this.bytesSent;
     this.flush();
-    this.stalled = !this.takeUpRequests();
-    this.flushWithOthers();
-    this.inTurn = false;
+    this.stalled = !this.dispatchRequests();
+    this.flushBatched();
+    this.isProcessing = false;
     // Answers that are about to be sent with those of others need no turn.
-    const mayGoOn = (!this.sendDue && this.outgoing.mayWrite) || (this.stalled && this.mayTakeUp());
+    const hasMoreWork =
+      (!this.isSendScheduled && this.outgoing.mayWrite) || (this.stalled && this.mayDispatch());
     // Nothing was done, because other clients had used up the turn.
-    if (mayGoOn) this.schedule(this.requests + this.bytesSent === before);
+    if (hasMoreWork) this.schedule(this.requests + this.bytesSent === before);
     else if (this.stalled) this.stall();
   }
 
   /** Stops until an answer arrives or the client reads; both start the next turn. A client that only writes is cut off after a while. */
   private stall(): void {
     this.stalled = true;
-    if (this.state === 'open' && this.parser.bufferedBytes > 0) this.outgoing.watch();
+    if (this.state === 'open' && this.parser.bufferedBytes > 0) this.outgoing.startStallTimer();
   }
 
   /** False when it stopped for another reason than that the input has no complete request left. */
-  private takeUpRequests(): boolean {
+  private dispatchRequests(): boolean {
     for (let count = 0; this.parser.bufferedBytes > 0; count++) {
-      const isOver = count === this.options.limits.requestsPerTurnMax || this.turns.isSpent;
-      if (isOver || !this.mayTakeUp()) return false;
+      const isBudgetSpent =
+        count === this.options.limits.requestsPerIterationMax || this.scheduler.isBudgetSpent;
+      if (isBudgetSpent || !this.mayDispatch()) return false;
       const argv = this.parse();
       if (argv === undefined) break;
-      this.takeUp(argv);
+      this.dispatch(argv);
     }
     this.inputExhausted();
     return true;
   }
 
-  private mayTakeUp(): boolean {
-    return this.state === 'open' && this.held === undefined && this.outgoing.hasRoom;
+  private mayDispatch(): boolean {
+    return this.state === 'open' && this.blockingReply === undefined && this.outgoing.hasCapacity;
   }
 
   private parse(): Buffer[] | undefined {
@@ -242,15 +249,15 @@ export class Connection {
     } catch (failure) {
       if (!(failure instanceof ProtocolError)) throw failure;
       if (failure.quiet) this.kill();
-      else this.refuse(failure.message);
+      else this.rejectAndClose(failure.message);
       return undefined;
     }
   }
 
   /** Puts the error behind the replies to earlier requests. */
-  private refuse(message: string): void {
-    const place = this.outgoing.take(this.speaks, 0);
-    this.answer(place, error(`ERR ${message}`));
+  private rejectAndClose(message: string): void {
+    const pending = this.outgoing.reserve(this.currentProtocol, 0);
+    this.completeRequest(pending, error(`ERR ${message}`));
     this.closeAfterReplies();
   }
 
@@ -267,46 +274,46 @@ export class Connection {
     this.stream.pause();
   }
 
-  private takeUp(argv: Buffer[]): void {
+  private dispatch(argv: Buffer[]): void {
     this.requests += 1;
-    this.turns.spend();
-    const place = this.outgoing.take(this.speaks, argv.length);
-    this.starting = place;
-    const verdict = this.handler.execute(argv, (ending) => this.answer(place, ending));
-    this.starting = undefined;
-    if (verdict === 'hold' && !place.answered) this.held = place;
+    this.scheduler.countRequest();
+    const pending = this.outgoing.reserve(this.currentProtocol, argv.length);
+    this.dispatching = pending;
+    const flow = this.handler.execute(argv, (completion) => this.completeRequest(pending, completion));
+    this.dispatching = undefined;
+    if (flow === 'hold' && !pending.isComplete) this.blockingReply = pending;
   }
 
-  private answer(place: ReplyPlace, ending: Ending): void {
+  private completeRequest(pending: PendingReply, completion: Completion): void {
     if (this.state === 'closed') return;
-    if (ending.kind === 'close') this.closeAfterReplies();
-    const isBearable = this.outgoing.fill(place, ending);
-    const holds = place === this.held;
-    if (holds) this.held = undefined;
-    if (!isBearable) this.cut('it leaves more unread than client-output-buffer-max');
-    else if (holds) this.schedule();
-    else if (this.outgoing.isFront(place)) this.goOn();
+    if (completion.kind === 'close') this.closeAfterReplies();
+    const isWithinLimit = this.outgoing.complete(pending, completion);
+    const wasBlocking = pending === this.blockingReply;
+    if (wasBlocking) this.blockingReply = undefined;
+    if (!isWithinLimit) this.disconnect('it leaves more unread than client-output-buffer-max');
+    else if (wasBlocking) this.schedule();
+    else if (this.outgoing.isFront(pending)) this.onReplyReady();
   }
 
   /** After an answer: takes up requests that may have waited for it. If none can have, only the answer is sent. */
-  private goOn(): void {
-    const mayTakeUpMore = this.stalled || this.paused || this.inputEnded || this.state !== 'open';
-    if (mayTakeUpMore) return this.schedule();
-    if (this.sendDue || this.turnDue || this.inTurn) return;
-    this.sendDue = true;
-    this.turns.flush(this.send);
+  private onReplyReady(): void {
+    const mayDispatchMore = this.stalled || this.paused || this.inputEnded || this.state !== 'open';
+    if (mayDispatchMore) return this.schedule();
+    if (this.isSendScheduled || this.isProcessScheduled || this.isProcessing) return;
+    this.isSendScheduled = true;
+    this.scheduler.flush(this.sendCallback);
   }
 
   /** Sends what was answered at once together with other clients' answers, unless it is much. */
-  private flushWithOthers(): void {
+  private flushBatched(): void {
     if (!this.outgoing.isSmall || this.state !== 'open') return this.flush();
-    if (this.sendDue) return;
-    this.sendDue = true;
-    this.turns.batcher.send(this.answered);
+    if (this.isSendScheduled) return;
+    this.isSendScheduled = true;
+    this.scheduler.batcher.send(this.batchEntry);
   }
 
-  private sendAnswers(): void {
-    this.sendDue = false;
+  private sendReplies(): void {
+    this.isSendScheduled = false;
     if (this.state === 'closed') return;
     this.flush();
     if (this.outgoing.mayWrite) this.schedule();
@@ -319,18 +326,18 @@ export class Connection {
 
   private finish(): void {
     this.stream.end();
-    this.shut();
+    this.markClosed();
   }
 
-  private cut(why: string): void {
-    this.options.cutOff?.(this, why);
+  private disconnect(reason: string): void {
+    this.options.onOutputLimit?.(this, reason);
     this.kill();
   }
 
-  private shut(): void {
+  private markClosed(): void {
     this.state = 'closed';
     this.outgoing.clear();
-    this.held = undefined;
+    this.blockingReply = undefined;
     this.parser.clear();
     this.handler.closed();
   }

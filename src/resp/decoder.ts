@@ -36,18 +36,18 @@ const CR = 13;
 const BULK = 36;
 const DOUBLE = 44;
 /** A verbatim string begins with three bytes of format and a colon. */
-const VERBATIM_HEAD_BYTES = 4;
+const VERBATIM_PREFIX_BYTES = 4;
 
 type Aggregate = 'array' | 'map' | 'pairs' | 'keyed' | 'either' | 'set' | 'push' | 'attribute';
 /** Aggregates whose count is one of entries, each of two elements. */
-const FLAT_ON_THE_WIRE: ReadonlySet<Aggregate> = new Set(['map', 'pairs', 'keyed', 'either', 'attribute']);
-type Run = 'bulk' | 'verbatim' | 'error';
+const PAIRED_AGGREGATES: ReadonlySet<Aggregate> = new Set(['map', 'pairs', 'keyed', 'either', 'attribute']);
+type BlobKind = 'bulk' | 'verbatim' | 'error';
 
 /** An aggregate that still lacks `left` elements. */
 interface Frame {
   readonly kind: Aggregate;
   readonly items: Reply[];
-  left: number;
+  remaining: number;
 }
 
 const AGGREGATES: ReadonlyMap<string, Aggregate> = new Map([
@@ -58,15 +58,15 @@ const AGGREGATES: ReadonlyMap<string, Aggregate> = new Map([
   ['|', 'attribute'],
 ]);
 
-type Marked = 'pairs' | 'keyed' | 'either';
+type MapVariant = 'pairs' | 'keyed' | 'either';
 
-const MARKS: ReadonlyMap<string, Marked> = new Map([
+const MAP_VARIANTS: ReadonlyMap<string, MapVariant> = new Map([
   ['either', 'either'],
   ['pairs', 'pairs'],
   ['keyed', 'keyed'],
 ]);
 
-const RUNS: ReadonlyMap<string, Run> = new Map([
+const BLOB_KINDS: ReadonlyMap<string, BlobKind> = new Map([
   ['$', 'bulk'],
   ['=', 'verbatim'],
   ['!', 'error'],
@@ -77,11 +77,11 @@ export class ReplyDecoder {
   private readonly inputBuffer = new InputBuffer();
   private readonly frames: Frame[] = [];
   /** A run whose bytes have not all come. */
-  private run: { readonly kind: Run; readonly length: number } | undefined;
+  private blob: { readonly kind: BlobKind; readonly parseLength: number } | undefined;
   private replyBytes = 0;
   /** The kind of the next map, as the attribute before it says. */
-  private marked: Marked | undefined;
-  private dead = false;
+  private nextMapVariant: MapVariant | undefined;
+  private hasFailed = false;
 
   constructor(limits: DecoderLimits = DEFAULT_DECODER_LIMITS) {
     this.limits = limits;
@@ -89,20 +89,20 @@ export class ReplyDecoder {
 
   /** The chunk must not be written to afterwards: replies are views of it. */
   feed(chunk: Buffer): void {
-    if (!this.dead) this.inputBuffer.feed(chunk);
+    if (!this.hasFailed) this.inputBuffer.feed(chunk);
   }
 
   /** True when a reply has begun and isn't complete. */
   get partial(): boolean {
-    return this.frames.length > 0 || this.run !== undefined || this.inputBuffer.bufferedBytes > 0;
+    return this.frames.length > 0 || this.blob !== undefined || this.inputBuffer.bufferedBytes > 0;
   }
 
   /** The next complete reply; undefined when more bytes are needed. */
   next(): Reply | undefined {
-    while (!this.dead) {
-      const element = this.run === undefined ? this.takeHead() : this.takeRun(this.run);
+    while (!this.hasFailed) {
+      const element = this.blob === undefined ? this.readHeader() : this.readBlob(this.blob);
       if (element === 'more') return undefined;
-      const reply = element === 'begun' ? undefined : this.settle(element);
+      const reply = element === 'begun' ? undefined : this.attachElement(element);
       if (reply === undefined) continue;
       this.replyBytes = 0;
       return reply;
@@ -110,21 +110,21 @@ export class ReplyDecoder {
     return undefined;
   }
 
-  private takeHead(): Reply | 'more' | 'begun' {
-    return this.takeFrequent() ?? this.takeAny();
+  private readHeader(): Reply | 'more' | 'begun' {
+    return this.readCommonHeader() ?? this.readAnyHeader();
   }
 
   /** Fast path for strings and whole scores, of which large replies consist. Undefined when it is something else, or has not arrived whole. */
-  private takeFrequent(): Reply | 'begun' | undefined {
-    const length = this.inputBuffer.takeSmallLength(BULK);
-    const value = length === -1 ? this.inputBuffer.takeSmallLength(DOUBLE) : -1;
-    if (length === -1 && value === -1) return undefined;
-    this.marked = undefined;
+  private readCommonHeader(): Reply | 'begun' | undefined {
+    const parseLength = this.inputBuffer.takeSmallLength(BULK);
+    const value = parseLength === -1 ? this.inputBuffer.takeSmallLength(DOUBLE) : -1;
+    if (parseLength === -1 && value === -1) return undefined;
+    this.nextMapVariant = undefined;
     this.charge(0);
-    return value === -1 ? this.beginRun('bulk', length) : { kind: 'double', value };
+    return value === -1 ? this.beginBlob('bulk', parseLength) : { kind: 'double', value };
   }
 
-  private takeAny(): Reply | 'more' | 'begun' {
+  private readAnyHeader(): Reply | 'more' | 'begun' {
     const line = this.inputBuffer.takeLine(LF, this.limits.lineBytesMax);
     if (line === 'more') return 'more';
     if (line === 'long') this.fail(`line beyond ${this.limits.lineBytesMax} bytes`);
@@ -133,11 +133,11 @@ export class ReplyDecoder {
     this.charge(0);
     const marker = String.fromCharCode(line[0]!);
     const aggregate = AGGREGATES.get(marker);
-    const kind = aggregate === 'map' ? (this.marked ?? aggregate) : aggregate;
-    this.marked = undefined;
-    if (kind !== undefined) return this.beginAggregate(kind, this.length(line, end));
-    const run = RUNS.get(marker);
-    if (run !== undefined) return this.beginRun(run, this.length(line, end));
+    const kind = aggregate === 'map' ? (this.nextMapVariant ?? aggregate) : aggregate;
+    this.nextMapVariant = undefined;
+    if (kind !== undefined) return this.beginAggregate(kind, this.parseLength(line, end));
+    const blob = BLOB_KINDS.get(marker);
+    if (blob !== undefined) return this.beginBlob(blob, this.parseLength(line, end));
     return this.scalar(marker, line, end);
   }
 
@@ -162,7 +162,7 @@ export class ReplyDecoder {
       case ',':
         return this.double(line.toString('latin1', 1, end));
       case '#':
-        return { kind: 'boolean', value: this.truth(line.toString('latin1', 1, end)) };
+        return { kind: 'boolean', value: this.parseBoolean(line.toString('latin1', 1, end)) };
       case '_':
         if (end !== 1) this.fail('null with a value');
         return { kind: 'null' };
@@ -171,16 +171,16 @@ export class ReplyDecoder {
     }
   }
 
-  private truth(text: string): boolean {
+  private parseBoolean(text: string): boolean {
     if (text !== 't' && text !== 'f') this.fail('neither true nor false');
     return text === 't';
   }
 
   /** A length. -1 is RESP2's null, allowed only for `*` and `$`. */
-  private length(line: Buffer, end: number): number {
-    const length = parseInteger(line, 1, end);
-    if (typeof length !== 'number' || length < -1) this.fail('not a length');
-    return length;
+  private parseLength(line: Buffer, end: number): number {
+    const parseLength = parseInteger(line, 1, end);
+    if (typeof parseLength !== 'number' || parseLength < -1) this.fail('not a length');
+    return parseLength;
   }
 
   private beginAggregate(kind: Aggregate, count: number): Reply | 'begun' {
@@ -188,54 +188,55 @@ export class ReplyDecoder {
       if (kind !== 'array') this.fail(`${kind} without a length`);
       return { kind: 'null', array: true };
     }
-    const left = FLAT_ON_THE_WIRE.has(kind) ? count * 2 : count;
-    if (left > this.limits.itemsMax) this.fail(`${left} elements, ${this.limits.itemsMax} allowed`);
+    const remaining = PAIRED_AGGREGATES.has(kind) ? count * 2 : count;
+    if (remaining > this.limits.itemsMax) this.fail(`${remaining} elements, ${this.limits.itemsMax} allowed`);
     if (this.frames.length >= this.limits.nestingMax) this.fail(`nested beyond ${this.limits.nestingMax}`);
-    const frame: Frame = { kind, items: [], left };
-    if (left === 0) return kind === 'attribute' ? 'begun' : finishFrame(frame);
+    const frame: Frame = { kind, items: [], remaining };
+    if (remaining === 0) return kind === 'attribute' ? 'begun' : finishFrame(frame);
     this.frames.push(frame);
     return 'begun';
   }
 
-  private beginRun(kind: Run, length: number): Reply | 'begun' {
-    if (length === -1) {
+  private beginBlob(kind: BlobKind, parseLength: number): Reply | 'begun' {
+    if (parseLength === -1) {
       if (kind !== 'bulk') this.fail(`${kind} without a length`);
       return { kind: 'null' };
     }
-    if (length > this.limits.bulkBytesMax) this.fail(`${length} bytes, ${this.limits.bulkBytesMax} allowed`);
-    this.charge(length);
-    this.run = { kind, length };
+    if (parseLength > this.limits.bulkBytesMax)
+      this.fail(`${parseLength} bytes, ${this.limits.bulkBytesMax} allowed`);
+    this.charge(parseLength);
+    this.blob = { kind, parseLength };
     return 'begun';
   }
 
-  private takeRun(run: { readonly kind: Run; readonly length: number }): Reply | 'more' {
-    const bytes = this.inputBuffer.takeRun(run.length);
+  private readBlob(blob: { readonly kind: BlobKind; readonly parseLength: number }): Reply | 'more' {
+    const bytes = this.inputBuffer.takeBlob(blob.parseLength);
     if (bytes === undefined) return 'more';
-    if (!this.inputBuffer.runEndedWell) this.fail('bulk without CR LF behind it');
-    this.run = undefined;
-    if (run.kind === 'bulk') return { kind: 'bulk', bytes };
-    if (run.kind === 'error') return { kind: 'error', text: bytes.toString() };
-    if (bytes[VERBATIM_HEAD_BYTES - 1] !== 58) this.fail('verbatim string without a format');
+    if (!this.inputBuffer.blobEndedWithCrlf) this.fail('bulk without CR LF behind it');
+    this.blob = undefined;
+    if (blob.kind === 'bulk') return { kind: 'bulk', bytes };
+    if (blob.kind === 'error') return { kind: 'error', text: bytes.toString() };
+    if (bytes[VERBATIM_PREFIX_BYTES - 1] !== 58) this.fail('verbatim string without a format');
     return {
       kind: 'verbatim',
       format: bytes.toString('latin1', 0, 3),
-      bytes: bytes.subarray(VERBATIM_HEAD_BYTES),
+      bytes: bytes.subarray(VERBATIM_PREFIX_BYTES),
     };
   }
 
   /** Puts a finished element where it belongs; the whole reply when that was the last one missing. */
-  private settle(element: Reply): Reply | undefined {
+  private attachElement(element: Reply): Reply | undefined {
     let finished = element;
     for (;;) {
       const frame = this.frames.at(-1);
       if (frame === undefined) return finished;
       frame.items.push(finished);
-      frame.left -= 1;
-      if (frame.left > 0) return undefined;
+      frame.remaining -= 1;
+      if (frame.remaining > 0) return undefined;
       this.frames.pop();
       if (frame.kind === 'attribute') {
         const [name] = frame.items;
-        this.marked = name?.kind === 'simple' ? MARKS.get(name.text) : undefined;
+        this.nextMapVariant = name?.kind === 'simple' ? MAP_VARIANTS.get(name.text) : undefined;
         return undefined;
       }
       finished = finishFrame(frame);
@@ -249,7 +250,7 @@ export class ReplyDecoder {
   }
 
   private fail(reason: string): never {
-    this.dead = true;
+    this.hasFailed = true;
     this.inputBuffer.clear();
     this.frames.length = 0;
     throw new FormatError(`reply: ${reason}`);
@@ -259,7 +260,7 @@ export class ReplyDecoder {
 function finishFrame(frame: Frame): Reply {
   const { kind, items } = frame;
   if (kind === 'either' && items.length === 2) return { kind, resp2: items[0]!, resp3: items[1]! };
-  if (!FLAT_ON_THE_WIRE.has(kind)) {
+  if (!PAIRED_AGGREGATES.has(kind)) {
     return { kind: kind as 'array' | 'set' | 'push', items };
   }
   const entries: [Reply, Reply][] = [];

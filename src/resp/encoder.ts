@@ -39,7 +39,7 @@ const EACH_LINE_END = /[\r\n]/g;
 export type Aggregate = Extract<Reply, { items: unknown } | { entries: unknown }>;
 
 /** The attribute before a map that is to be read as another kind: see decoder.ts. */
-const markOf = (kind: 'pairs' | 'keyed' | 'either'): string => `|1\r\n+${kind}\r\n#t\r\n`;
+const variantAttribute = (kind: 'pairs' | 'keyed' | 'either'): string => `|1\r\n+${kind}\r\n#t\r\n`;
 
 /** Bytes that marker, length and line ends may take besides the payload. */
 const FRAME_BYTES = 24;
@@ -47,19 +47,19 @@ const FRAME_BYTES = 24;
 export function encodeReply(reply: Reply, dialect: Dialect, out: ReplySink): void {
   switch (reply.kind) {
     case 'simple':
-      line(SIMPLE, reply.text, out);
+      writeLine(SIMPLE, reply.text, out);
       break;
     case 'error':
-      line(ERROR, reply.text, out);
+      writeLine(ERROR, reply.text, out);
       break;
     case 'integer':
-      integer(reply.value, out);
+      writeInteger(reply.value, out);
       break;
     case 'bulk':
-      bulk(BULK, reply.bytes, out);
+      writeBulk(BULK, reply.bytes, out);
       break;
     case 'latin1':
-      out.head(BULK, reply.text.length);
+      out.header(BULK, reply.text.length);
       out.latin1(reply.text);
       out.crlf();
       break;
@@ -67,35 +67,35 @@ export function encodeReply(reply: Reply, dialect: Dialect, out: ReplySink): voi
       out.raw(reply.bytes);
       break;
     case 'null':
-      nothing(reply.array === true, dialect, out);
+      writeNull(reply.array === true, dialect, out);
       break;
     case 'array':
     case 'set':
     case 'push':
-      openReply(reply, dialect, out);
+      writeAggregateHeader(reply, dialect, out);
       for (const item of reply.items) encodeReply(item, dialect, out);
       break;
     case 'map':
     case 'pairs':
     case 'keyed':
-      openReply(reply, dialect, out);
+      writeAggregateHeader(reply, dialect, out);
       for (const entry of reply.entries) {
-        openEntry(reply.kind, dialect, out);
+        writeEntryHeader(reply.kind, dialect, out);
         encodeReply(entry[0], dialect, out);
         encodeReply(entry[1], dialect, out);
       }
       break;
     case 'double':
-      double(reply.text ?? formatDouble(reply.value), dialect, out);
+      writeDouble(reply.text ?? formatDouble(reply.value), dialect, out);
       break;
     case 'boolean':
-      boolean(reply.value, dialect, out);
+      writeBoolean(reply.value, dialect, out);
       break;
     case 'verbatim':
-      verbatim(reply.format, reply.bytes, dialect, out);
+      writeVerbatim(reply.format, reply.bytes, dialect, out);
       break;
     case 'either':
-      either(reply, dialect, out);
+      writeEither(reply, dialect, out);
       break;
     default:
       unreachable(reply);
@@ -103,7 +103,7 @@ export function encodeReply(reply: Reply, dialect: Dialect, out: ReplySink): voi
 }
 
 /** Estimates the encoded size of a reply; never too low for a large one. Cheap. */
-export function replyBytes(reply: Reply): number {
+export function estimateReplyBytes(reply: Reply): number {
   switch (reply.kind) {
     case 'simple':
     case 'error':
@@ -123,11 +123,11 @@ export function replyBytes(reply: Reply): number {
       if (isPacked(reply)) return FRAME_BYTES + reply.bytes;
       let total = FRAME_BYTES;
       for (const [first, second] of reply.entries)
-        total += FRAME_BYTES + replyBytes(first) + replyBytes(second);
+        total += FRAME_BYTES + estimateReplyBytes(first) + estimateReplyBytes(second);
       return total;
     }
     case 'either':
-      return FRAME_BYTES + replyBytes(reply.resp2) + replyBytes(reply.resp3);
+      return FRAME_BYTES + estimateReplyBytes(reply.resp2) + estimateReplyBytes(reply.resp3);
     default:
       return FRAME_BYTES;
   }
@@ -135,24 +135,24 @@ export function replyBytes(reply: Reply): number {
 
 function sumBytes(items: readonly Reply[]): number {
   let total = FRAME_BYTES;
-  for (const item of items) total += replyBytes(item);
+  for (const item of items) total += estimateReplyBytes(item);
   return total;
 }
 
-function line(marker: number, text: string, out: ReplySink): void {
+function writeLine(marker: number, text: string, out: ReplySink): void {
   out.byte(marker);
-  out.text(LINE_END.test(text) ? oneLine(text) : text);
+  out.text(LINE_END.test(text) ? toSingleLine(text) : text);
   out.crlf();
 }
 
 /** Makes the text one line, as Redis does: line ends around it are removed, those inside become blanks. */
-function oneLine(text: string): string {
+function toSingleLine(text: string): string {
   return text.replace(OUTER_LINE_ENDS, '').replace(EACH_LINE_END, ' ');
 }
 
-function integer(value: number | bigint, out: ReplySink): void {
+function writeInteger(value: number | bigint, out: ReplySink): void {
   if (typeof value === 'number') {
-    out.head(INTEGER, value);
+    out.header(INTEGER, value);
   } else {
     out.byte(INTEGER);
     out.text(String(value));
@@ -160,89 +160,89 @@ function integer(value: number | bigint, out: ReplySink): void {
   }
 }
 
-function bulk(marker: number, bytes: Buffer, out: ReplySink): void {
-  out.head(marker, bytes.length);
+function writeBulk(marker: number, bytes: Buffer, out: ReplySink): void {
+  out.header(marker, bytes.length);
   out.raw(bytes);
   out.crlf();
 }
 
-function nothing(isArray: boolean, dialect: Dialect, out: ReplySink): void {
+function writeNull(isArray: boolean, dialect: Dialect, out: ReplySink): void {
   if (dialect === 3 || (dialect === 'peer' && !isArray)) out.text('_\r\n');
   else out.text(isArray ? '*-1\r\n' : '$-1\r\n');
 }
 
 /** Writes what stands before a string's bytes. */
-export function openBulk(bytes: Buffer, out: ReplySink): void {
-  out.head(BULK, bytes.length);
+export function writeBulkHeader(bytes: Buffer, out: ReplySink): void {
+  out.header(BULK, bytes.length);
 }
 
 /** Writes what stands before the elements. */
-function openReply(reply: Aggregate, dialect: Dialect, out: ReplySink): void {
-  const count = countOf(reply);
+function writeAggregateHeader(reply: Aggregate, dialect: Dialect, out: ReplySink): void {
+  const count = elementCount(reply);
   switch (reply.kind) {
     case 'array':
-      return out.head(ARRAY, count);
+      return out.header(ARRAY, count);
     case 'set':
-      return out.head(dialect === 2 ? ARRAY : SET, count);
+      return out.header(dialect === 2 ? ARRAY : SET, count);
     case 'push':
-      return out.head(dialect === 2 ? ARRAY : PUSH, count);
+      return out.header(dialect === 2 ? ARRAY : PUSH, count);
     case 'pairs':
     case 'keyed':
-      if (dialect === nesting(reply.kind)) return out.head(ARRAY, count);
-      if (dialect === 'peer') out.text(markOf(reply.kind));
+      if (dialect === nestingProtocol(reply.kind)) return out.header(ARRAY, count);
+      if (dialect === 'peer') out.text(variantAttribute(reply.kind));
       break;
     case 'map':
   }
-  if (dialect === 2) out.head(ARRAY, count * 2);
-  else out.head(MAP, count);
+  if (dialect === 2) out.header(ARRAY, count * 2);
+  else out.header(MAP, count);
 }
 
 /** Number of an aggregate's items or entries. */
-function countOf(reply: Aggregate): number {
+function elementCount(reply: Aggregate): number {
   if (isPacked(reply)) return 'items' in reply ? reply.packed.count : reply.packed.count / 2;
   return 'items' in reply ? reply.items.length : reply.entries.length;
 }
 
 /** Writes what stands before the two elements of an entry. */
-function openEntry(kind: 'map' | 'pairs' | 'keyed', dialect: Dialect, out: ReplySink): void {
-  if (dialect === nesting(kind)) out.head(ARRAY, 2);
+function writeEntryHeader(kind: 'map' | 'pairs' | 'keyed', dialect: Dialect, out: ReplySink): void {
+  if (dialect === nestingProtocol(kind)) out.header(ARRAY, 2);
 }
 
 /** The protocol that writes each entry as an array of its own. */
-export function nesting(kind: 'map' | 'pairs' | 'keyed'): Protocol | undefined {
+export function nestingProtocol(kind: 'map' | 'pairs' | 'keyed'): Protocol | undefined {
   if (kind === 'map') return undefined;
   return kind === 'pairs' ? 3 : 2;
 }
 
-function double(text: string, dialect: Dialect, out: ReplySink): void {
-  if (dialect === 2) out.head(BULK, text.length);
+function writeDouble(text: string, dialect: Dialect, out: ReplySink): void {
+  if (dialect === 2) out.header(BULK, text.length);
   else out.byte(DOUBLE);
   out.text(text);
   out.crlf();
 }
 
-function boolean(value: boolean, dialect: Dialect, out: ReplySink): void {
-  if (dialect === 2) out.head(INTEGER, value ? 1 : 0);
+function writeBoolean(value: boolean, dialect: Dialect, out: ReplySink): void {
+  if (dialect === 2) out.header(INTEGER, value ? 1 : 0);
   else out.text(value ? '#t\r\n' : '#f\r\n');
 }
 
 /** Between nodes both, as the one entry of a map. */
-function either({ resp2, resp3 }: Reply & { kind: 'either' }, dialect: Dialect, out: ReplySink): void {
+function writeEither({ resp2, resp3 }: Reply & { kind: 'either' }, dialect: Dialect, out: ReplySink): void {
   if (dialect === 2) return encodeReply(resp2, dialect, out);
   if (dialect === 'peer') {
-    out.text(markOf('either'));
-    out.head(MAP, 1);
+    out.text(variantAttribute('either'));
+    out.header(MAP, 1);
     encodeReply(resp2, dialect, out);
   }
   encodeReply(resp3, dialect, out);
 }
 
 /** The format is three characters on the wire: cut, or filled with blanks. */
-function verbatim(format: string, bytes: Buffer, dialect: Dialect, out: ReplySink): void {
+function writeVerbatim(format: string, bytes: Buffer, dialect: Dialect, out: ReplySink): void {
   if (dialect === 2) {
-    bulk(BULK, bytes, out);
+    writeBulk(BULK, bytes, out);
   } else {
-    out.head(VERBATIM, bytes.length + 4);
+    out.header(VERBATIM, bytes.length + 4);
     out.raw(Buffer.from(format.padEnd(3).slice(0, 3), 'latin1'));
     out.byte(COLON);
     out.raw(bytes);
@@ -254,37 +254,38 @@ function verbatim(format: string, bytes: Buffer, dialect: Dialect, out: ReplySin
 // has as well. The bytes are those that `encodeReply` writes at once.
 
 /** Smaller replies are encoded at once. */
-export const STEP_BYTES = 32_768;
+export const INCREMENT_BYTES = 32_768;
 /** A large string is not copied into the writer, but handed on in pieces that a slow client can take one by one. */
-const PIECE_BYTES = 262_144;
+const BULK_CHUNK_BYTES = 262_144;
 
 /**
  * Stops after each step, and yields either bytes that have to follow what was written (they belong to the state, and must not be changed) or
  * nothing. The reply never ends at a stop, so a caller that sends it in parts can recognize the last one.
  */
-export function* encodeSteps(
+export function* encodeIncrementally(
   reply: Reply,
   dialect: Dialect,
   out: ReplyWriter,
 ): Generator<Buffer | undefined, void> {
   if (isPacked(reply)) {
-    openReply(reply, dialect, out);
+    writeAggregateHeader(reply, dialect, out);
     yield* encodePacked(reply, dialect, out);
   } else if ('items' in reply) {
-    openReply(reply, dialect, out);
+    writeAggregateHeader(reply, dialect, out);
     yield* encodeEach(reply.items, dialect, out);
   } else if ('entries' in reply) {
-    openReply(reply, dialect, out);
+    writeAggregateHeader(reply, dialect, out);
     for (const entry of reply.entries) {
-      if (out.length >= STEP_BYTES) yield undefined;
-      openEntry(reply.kind, dialect, out);
-      if (areSmall(entry)) for (const one of entry) encodeReply(one, dialect, out);
+      if (out.length >= INCREMENT_BYTES) yield undefined;
+      writeEntryHeader(reply.kind, dialect, out);
+      if (isSmallEntry(entry)) for (const element of entry) encodeReply(element, dialect, out);
       else yield* encodeEach(entry, dialect, out);
     }
   } else if (reply.kind === 'bulk') {
     const { bytes } = reply;
-    openBulk(bytes, out);
-    for (let at = 0; at < bytes.length; at += PIECE_BYTES) yield bytes.subarray(at, at + PIECE_BYTES);
+    writeBulkHeader(bytes, out);
+    for (let at = 0; at < bytes.length; at += BULK_CHUNK_BYTES)
+      yield bytes.subarray(at, at + BULK_CHUNK_BYTES);
     out.crlf();
   } else {
     encodeReply(reply, dialect, out);
@@ -297,9 +298,9 @@ function* encodeEach(
   out: ReplyWriter,
 ): Generator<Buffer | undefined, void> {
   for (const item of items) {
-    if (out.length >= STEP_BYTES) yield undefined;
-    if (replyBytes(item) < STEP_BYTES) encodeReply(item, dialect, out);
-    else yield* encodeSteps(item, dialect, out);
+    if (out.length >= INCREMENT_BYTES) yield undefined;
+    if (estimateReplyBytes(item) < INCREMENT_BYTES) encodeReply(item, dialect, out);
+    else yield* encodeIncrementally(item, dialect, out);
   }
 }
 
@@ -308,20 +309,20 @@ function* encodePacked(
   dialect: Dialect,
   out: ReplyWriter,
 ): Generator<Buffer | undefined, void> {
-  const { arePlain, chunks } = reply.packed;
-  const nested = 'entries' in reply && dialect === nesting(reply.kind) ? reply.kind : undefined;
-  if (nested === undefined && (dialect === 'peer' || arePlain)) {
+  const { isDialectIndependent, chunks } = reply.packed;
+  const nested = 'entries' in reply && dialect === nestingProtocol(reply.kind) ? reply.kind : undefined;
+  if (nested === undefined && (dialect === 'peer' || isDialectIndependent)) {
     yield* chunks.slice(0, -1);
     return out.raw(chunks.at(-1)!);
   }
   let isFirst = true;
   for (const element of reply.elements()) {
-    if (nested !== undefined && isFirst) openEntry(nested, dialect, out);
+    if (nested !== undefined && isFirst) writeEntryHeader(nested, dialect, out);
     isFirst = !isFirst;
     yield* encodeEach([element], dialect, out);
   }
 }
 
-function areSmall([first, second]: readonly [Reply, Reply]): boolean {
-  return replyBytes(first) + replyBytes(second) < STEP_BYTES;
+function isSmallEntry([first, second]: readonly [Reply, Reply]): boolean {
+  return estimateReplyBytes(first) + estimateReplyBytes(second) < INCREMENT_BYTES;
 }

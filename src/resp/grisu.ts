@@ -43,33 +43,33 @@ export function grisuDigits(value: number): Digits {
   const low = raw & (HIDDEN_BIT - 1n);
   const fraction = biased === 0 ? low : low | HIDDEN_BIT;
   const exponent = (biased === 0 ? 1 : biased) - EXPONENT_BIAS;
-  const upper = normalized((fraction << 1n) + 1n, exponent - 1);
+  const upper = normalize((fraction << 1n) + 1n, exponent - 1);
   // Below a power of two doubles lie twice as dense.
   const shift = fraction === HIDDEN_BIT ? 2 : 1;
   const lowerFraction = (fraction << BigInt(shift)) - 1n;
   const lower = lowerFraction << BigInt(exponent - shift - upper.exponent);
   const { index, power } = powerFor(upper.exponent);
   const scaledExponent = upper.exponent + power.exponent + 64;
-  const high = multiplied(upper.fraction, power.fraction) - 1n;
-  const within = high - (multiplied(lower, power.fraction) + 1n);
-  const toValue = high - multiplied(normalized(fraction, exponent).fraction, power.fraction);
-  return cut(high, within, toValue, -scaledExponent, -(FIRST_POWER + index * POWER_STEP));
+  const high = multiply(upper.fraction, power.fraction) - 1n;
+  const delta = high - (multiply(lower, power.fraction) + 1n);
+  const toValue = high - multiply(normalize(fraction, exponent).fraction, power.fraction);
+  return generateDigits(high, delta, toValue, -scaledExponent, -(FIRST_POWER + index * POWER_STEP));
 }
 
-function normalized(fraction: bigint, exponent: number): Scaled {
-  const lacking = 64 - bitsOf(fraction);
-  return { fraction: fraction << BigInt(lacking), exponent: exponent - lacking };
+function normalize(fraction: bigint, exponent: number): Scaled {
+  const shift = 64 - bitLength(fraction);
+  return { fraction: fraction << BigInt(shift), exponent: exponent - shift };
 }
 
 /** Number of bits. Nearly all doubles have all their 53 bits, and the end of their interval one more. */
-function bitsOf(fraction: bigint): number {
+function bitLength(fraction: bigint): number {
   if (fraction >= HIDDEN_BIT << 1n) return 54;
   return fraction >= HIDDEN_BIT ? 53 : fraction.toString(2).length;
 }
 
 /** The upper 64 bits of the product, rounded. */
-function multiplied(one: bigint, other: bigint): bigint {
-  return (one * other + (1n << 63n)) >> 64n;
+function multiply(a: bigint, b: bigint): bigint {
+  return (a * b + (1n << 63n)) >> 64n;
 }
 
 function powerFor(exponent: number): { readonly index: number; readonly power: Scaled } {
@@ -86,8 +86,8 @@ function powerFor(exponent: number): { readonly index: number; readonly power: S
 
 /** Ten to the power of `FIRST_POWER + index * POWER_STEP`, rounded to 64 bits. */
 function powerAt(index: number): Scaled {
-  const known = powers[index];
-  if (known !== undefined) return known;
+  const cached = powers[index];
+  if (cached !== undefined) return cached;
   const power = FIRST_POWER + index * POWER_STEP;
   const ten = 10n ** BigInt(Math.abs(power));
   const length = ten.toString(2).length;
@@ -116,35 +116,44 @@ function scaledTo64(fraction: bigint, exponent: number): Scaled {
  * The whole part is the first digits, or more than enough of them where the number is that of few bits. What comes after the
  * point is kept in halves of 32 bits, which plain numbers hold: a bigint for each step would cost ten times as much.
  */
-function cut(high: bigint, within: bigint, toValue: bigint, pointBits: number, power: number): Digits {
+function generateDigits(
+  high: bigint,
+  delta: bigint,
+  toValue: bigint,
+  pointBits: number,
+  power: number,
+): Digits {
   const point = BigInt(pointBits);
-  const one = 1n << point;
-  const rest = high & (one - 1n);
-  const whole = String(high >> point);
+  const scaledOne = 1n << point;
+  const remainder = high & (scaledOne - 1n);
+  const integerPart = String(high >> point);
   // Otherwise no shorter part of the whole part fits either.
-  for (let zeros = whole.length - 1; rest <= within; zeros--) {
+  for (let zeros = integerPart.length - 1; remainder <= delta; zeros--) {
     const unit = (10n ** BigInt(zeros)) << point;
     const left = high % unit;
-    if (left > within) continue;
-    const digits = whole.slice(0, whole.length - zeros);
-    return { digits: nearer(digits, within, left, unit, toValue), power: power + zeros };
+    if (left > delta) continue;
+    const digits = integerPart.slice(0, integerPart.length - zeros);
+    return { digits: roundLastDigit(digits, delta, left, unit, toValue), power: power + zeros };
   }
   const digitAt = 2 ** (pointBits - 32);
-  let [restHigh, restLow] = [Number(rest >> 32n), Number(rest & LOW_HALF)];
-  let [withinHigh, withinLow] = [Number(within >> 32n), Number(within & LOW_HALF)];
-  let digits = whole;
+  let [remainderHigh, remainderLow] = [Number(remainder >> 32n), Number(remainder & LOW_HALF)];
+  let [deltaHigh, deltaLow] = [Number(delta >> 32n), Number(delta & LOW_HALF)];
+  let digits = integerPart;
   for (let places = 1; ; places++) {
-    restHigh = restHigh * 10 + Math.floor((restLow * 10) / HALF);
-    restLow = (restLow * 10) >>> 0;
-    withinHigh = withinHigh * 10 + Math.floor((withinLow * 10) / HALF);
-    withinLow = (withinLow * 10) >>> 0;
-    const digit = Math.floor(restHigh / digitAt);
-    restHigh -= digit * digitAt;
+    remainderHigh = remainderHigh * 10 + Math.floor((remainderLow * 10) / HALF);
+    remainderLow = (remainderLow * 10) >>> 0;
+    deltaHigh = deltaHigh * 10 + Math.floor((deltaLow * 10) / HALF);
+    deltaLow = (deltaLow * 10) >>> 0;
+    const digit = Math.floor(remainderHigh / digitAt);
+    remainderHigh -= digit * digitAt;
     digits += digit;
-    if (restHigh < withinHigh || (restHigh === withinHigh && restLow < withinLow)) {
-      const left = (BigInt(restHigh) << 32n) | BigInt(restLow);
+    if (remainderHigh < deltaHigh || (remainderHigh === deltaHigh && remainderLow < deltaLow)) {
+      const left = (BigInt(remainderHigh) << 32n) | BigInt(remainderLow);
       const scale = 10n ** BigInt(places);
-      return { digits: nearer(digits, within * scale, left, one, toValue * scale), power: power - places };
+      return {
+        digits: roundLastDigit(digits, delta * scale, left, scaledOne, toValue * scale),
+        power: power - places,
+      };
     }
   }
 }
@@ -153,16 +162,16 @@ const HALF = 2 ** 32;
 const LOW_HALF = BigInt(HALF - 1);
 
 /** The last digit goes down as long as that leads nearer to the value and stays within the interval. */
-function nearer(digits: string, within: bigint, left: bigint, unit: bigint, toValue: bigint): string {
+function roundLastDigit(digits: string, delta: bigint, left: bigint, unit: bigint, toValue: bigint): string {
   let last = Number(digits.at(-1));
-  let rest = left;
+  let remainder = left;
   while (
-    rest < toValue &&
-    within - rest >= unit &&
-    (rest + unit < toValue || toValue - rest > rest + unit - toValue)
+    remainder < toValue &&
+    delta - remainder >= unit &&
+    (remainder + unit < toValue || toValue - remainder > remainder + unit - toValue)
   ) {
     last--;
-    rest += unit;
+    remainder += unit;
   }
   return digits.slice(0, -1) + last;
 }

@@ -20,7 +20,7 @@ const ESCAPES: ReadonlyMap<number, number> = new Map([
 ]);
 
 /** A cursor over the line; `written` is what the current token has so far in `token`. */
-interface Cut {
+interface Cursor {
   readonly line: Buffer;
   readonly end: number;
   readonly token: Buffer;
@@ -32,68 +32,68 @@ interface Cut {
 export function splitInline(line: Buffer): Buffer[] | undefined {
   const nul = line.indexOf(0);
   const end = nul === -1 ? line.length : nul;
-  const cut: Cut = { line, end, token: Buffer.allocUnsafe(end), written: 0, at: 0 };
+  const cursor: Cursor = { line, end, token: Buffer.allocUnsafe(end), written: 0, at: 0 };
   const argv: Buffer[] = [];
   for (;;) {
-    while (cut.at < end && isSpace(line[cut.at]!)) cut.at++;
-    if (cut.at >= end) return argv;
-    cut.written = 0;
-    if (!takeToken(cut)) return undefined;
-    argv.push(Buffer.from(cut.token.subarray(0, cut.written)));
+    while (cursor.at < end && isSpace(line[cursor.at]!)) cursor.at++;
+    if (cursor.at >= end) return argv;
+    cursor.written = 0;
+    if (!readToken(cursor)) return undefined;
+    argv.push(Buffer.from(cursor.token.subarray(0, cursor.written)));
   }
 }
 
 /** One token, which may change into and out of quotes once: a closing quote ends it. */
-function takeToken(cut: Cut): boolean {
-  while (cut.at < cut.end) {
-    const byte = cut.line[cut.at++]!;
-    if (byte === QUOTE) return takeDoubleQuoted(cut);
-    if (byte === APOSTROPHE) return takeSingleQuoted(cut);
+function readToken(cursor: Cursor): boolean {
+  while (cursor.at < cursor.end) {
+    const byte = cursor.line[cursor.at++]!;
+    if (byte === QUOTE) return readDoubleQuoted(cursor);
+    if (byte === APOSTROPHE) return readSingleQuoted(cursor);
     if (endsToken(byte)) return true;
-    cut.token[cut.written++] = byte;
+    cursor.token[cursor.written++] = byte;
   }
   return true;
 }
 
-function takeDoubleQuoted(cut: Cut): boolean {
-  while (cut.at < cut.end) {
-    const byte = cut.line[cut.at++]!;
-    if (byte === QUOTE) return closesWell(cut);
-    cut.token[cut.written++] = byte === BACKSLASH && cut.at < cut.end ? takeEscape(cut) : byte;
+function readDoubleQuoted(cursor: Cursor): boolean {
+  while (cursor.at < cursor.end) {
+    const byte = cursor.line[cursor.at++]!;
+    if (byte === QUOTE) return isValidAfterQuote(cursor);
+    cursor.token[cursor.written++] = byte === BACKSLASH && cursor.at < cursor.end ? readEscape(cursor) : byte;
   }
   return false;
 }
 
-function takeEscape(cut: Cut): number {
-  const { line, at } = cut;
+function readEscape(cursor: Cursor): number {
+  const { line, at } = cursor;
   const escaped = line[at]!;
-  if (escaped === LOWER_X && at + 2 < cut.end) {
+  if (escaped === LOWER_X && at + 2 < cursor.end) {
     const high = hexDigit(line[at + 1]!);
     const low = hexDigit(line[at + 2]!);
     if (high >= 0 && low >= 0) {
-      cut.at += 3;
+      cursor.at += 3;
       return high * 16 + low;
     }
   }
-  cut.at += 1;
+  cursor.at += 1;
   return ESCAPES.get(escaped) ?? escaped;
 }
 
-function takeSingleQuoted(cut: Cut): boolean {
-  while (cut.at < cut.end) {
-    let byte = cut.line[cut.at++]!;
-    if (byte === APOSTROPHE) return closesWell(cut);
-    if (byte === BACKSLASH && cut.at < cut.end && cut.line[cut.at] === APOSTROPHE) {
+function readSingleQuoted(cursor: Cursor): boolean {
+  while (cursor.at < cursor.end) {
+    let byte = cursor.line[cursor.at++]!;
+    if (byte === APOSTROPHE) return isValidAfterQuote(cursor);
+    if (byte === BACKSLASH && cursor.at < cursor.end && cursor.line[cursor.at] === APOSTROPHE) {
       byte = APOSTROPHE;
-      cut.at += 1;
+      cursor.at += 1;
     }
-    cut.token[cut.written++] = byte;
+    cursor.token[cursor.written++] = byte;
   }
   return false;
 }
 
-function closesWell(cut: Cut): boolean {
-  return cut.at >= cut.end || isSpace(cut.line[cut.at]!);
+function isValidAfterQuote(cursor: Cursor): boolean {
+  return cursor.at >= cursor.end || isSpace(cursor.line[cursor.at]!);
 }
 
 /** C's isspace: between tokens a vertical tab or a form feed is a blank as well. */

@@ -13,11 +13,11 @@ const CR = 13;
 const LF = 10;
 const ZERO = 48;
 const EMPTY = Buffer.alloc(0);
-const LINE_START_BYTES = 64;
+const LINE_INITIAL_BYTES = 64;
 /** A run up to this size is allocated at once; a larger one grows with what has really come. */
-const RUN_START_BYTES = 65_536;
+const BLOB_INITIAL_BYTES = 65_536;
 /** A run grows by this factor: of a run of 64 MB a third is copied once more, and no copy takes long. */
-const RUN_GROWTH = 4;
+const BLOB_GROWTH_FACTOR = 4;
 /** Longer numbers are left to `takeLine`. */
 const SMALL_LENGTH_DIGITS_MAX = 9;
 /** CR and LF behind every run. */
@@ -26,39 +26,39 @@ const TRAILER_BYTES = 2;
 export class InputBuffer {
   private chunk: Buffer = EMPTY;
   private position = 0;
-  private readonly waiting: Buffer[] = [];
-  private waitingBytes = 0;
+  private readonly queuedChunks: Buffer[] = [];
+  private queuedBytes = 0;
   /** Bytes to drop before the next one is looked at. */
   private skip = 0;
   /** The beginning of a line whose end has not come; reused from line to line. */
   private line: Buffer = EMPTY;
   private lineUsed = 0;
   /** A run that is being filled: `0 <= runFilled <= run.length <= its announced length`. */
-  private run: Buffer | undefined;
-  private runFilled = 0;
-  private trailerTaken = 0;
+  private blob: Buffer | undefined;
+  private blobFilled = 0;
+  private trailerBytesRead = 0;
   /** Whether the last run was followed by CR LF. Redis doesn't check; a decoder does. */
-  runEndedWell = true;
+  blobEndedWithCrlf = true;
 
   feed(chunk: Buffer): void {
     if (chunk.length === 0) return;
-    if (this.position >= this.chunk.length && this.waiting.length === 0) {
+    if (this.position >= this.chunk.length && this.queuedChunks.length === 0) {
       this.chunk = chunk;
       this.position = 0;
     } else {
-      this.waiting.push(chunk);
-      this.waitingBytes += chunk.length;
+      this.queuedChunks.push(chunk);
+      this.queuedBytes += chunk.length;
     }
   }
 
   /** Received and not yet taken, unfinished lines and runs included. */
   get bufferedBytes(): number {
-    return this.chunk.length - this.position + this.waitingBytes + this.lineUsed + this.runFilled;
+    return this.chunk.length - this.position + this.queuedBytes + this.lineUsed + this.blobFilled;
   }
 
   /** The next byte, or -1 when there is none. */
   peek(): number {
-    return this.ready() ? this.chunk[this.position]! : -1;
+    return this.seekNextByte() ? this.chunk[this.position]! : -1;
   }
 
   /**
@@ -66,7 +66,7 @@ export class InputBuffer {
    * takes nothing and returns -1: the caller then uses `takeLine`, which gives the same answer slowly.
    */
   takeSmallLength(marker: number): number {
-    if (this.skip !== 0) this.ready();
+    if (this.skip !== 0) this.seekNextByte();
     const chunk = this.chunk;
     const start = this.position;
     if (this.lineUsed !== 0 || this.skip !== 0 || chunk[start] !== marker) return -1;
@@ -94,64 +94,64 @@ export class InputBuffer {
    * as Redis does. `long` as soon as more than `bytesMax` came without the terminator.
    */
   takeLine(terminator: typeof CR | typeof LF, bytesMax: number): Buffer | 'more' | 'long' {
-    while (this.ready()) {
+    while (this.seekNextByte()) {
       const end = this.chunk.indexOf(terminator, this.position);
       const stop = end === -1 ? this.chunk.length : end;
       if (this.lineUsed + stop - this.position > bytesMax) return 'long';
       if (end !== -1) return this.finishLine(end, terminator);
-      this.keepLine(stop);
+      this.appendToLine(stop);
       this.position = stop;
     }
     return 'more';
   }
 
   /** `length` bytes and the two behind them; undefined until all have come. */
-  takeRun(length: number): Buffer | undefined {
-    if (this.skip !== 0) this.ready();
+  takeBlob(length: number): Buffer | undefined {
+    if (this.skip !== 0) this.seekNextByte();
     const start = this.position;
     const end = start + length;
-    if (this.run === undefined && this.skip === 0 && end + TRAILER_BYTES <= this.chunk.length) {
+    if (this.blob === undefined && this.skip === 0 && end + TRAILER_BYTES <= this.chunk.length) {
       this.position = end + TRAILER_BYTES;
-      this.runEndedWell = this.chunk[end] === CR && this.chunk[end + 1] === LF;
+      this.blobEndedWithCrlf = this.chunk[end] === CR && this.chunk[end + 1] === LF;
       return this.chunk.subarray(start, end);
     }
-    return this.gatherRun(length);
+    return this.gatherBlob(length);
   }
 
   /** Drops everything: nothing more will be taken. */
   clear(): void {
     this.chunk = EMPTY;
     this.position = 0;
-    this.waiting.length = 0;
-    this.waitingBytes = 0;
+    this.queuedChunks.length = 0;
+    this.queuedBytes = 0;
     this.line = EMPTY;
     this.lineUsed = 0;
-    this.run = undefined;
-    this.runFilled = 0;
+    this.blob = undefined;
+    this.blobFilled = 0;
   }
 
   /** Puts the position on a byte; false when all are taken. */
-  private ready(): boolean {
+  private seekNextByte(): boolean {
     for (;;) {
-      const left = this.chunk.length - this.position;
-      if (left > this.skip) {
+      const remaining = this.chunk.length - this.position;
+      if (remaining > this.skip) {
         this.position += this.skip;
         this.skip = 0;
         return true;
       }
-      this.skip -= left;
-      const next = this.waiting.shift();
+      this.skip -= remaining;
+      const next = this.queuedChunks.shift();
       this.chunk = next ?? EMPTY;
       this.position = 0;
       if (next === undefined) return false;
-      this.waitingBytes -= next.length;
+      this.queuedBytes -= next.length;
     }
   }
 
   private finishLine(end: number, terminator: number): Buffer {
     let line = this.chunk.subarray(this.position, end);
     if (this.lineUsed > 0) {
-      this.keepLine(end);
+      this.appendToLine(end);
       line = this.line.subarray(0, this.lineUsed);
       this.lineUsed = 0;
     }
@@ -160,10 +160,10 @@ export class InputBuffer {
     return line;
   }
 
-  private keepLine(stop: number): void {
+  private appendToLine(stop: number): void {
     const needed = this.lineUsed + stop - this.position;
     if (needed > this.line.length) {
-      const grown = Buffer.allocUnsafeSlow(Math.max(LINE_START_BYTES, this.line.length * 2, needed));
+      const grown = Buffer.allocUnsafeSlow(Math.max(LINE_INITIAL_BYTES, this.line.length * 2, needed));
       this.line.copy(grown, 0, 0, this.lineUsed);
       this.line = grown;
     }
@@ -171,43 +171,43 @@ export class InputBuffer {
     this.lineUsed = needed;
   }
 
-  private gatherRun(length: number): Buffer | undefined {
-    this.run ??= Buffer.allocUnsafe(Math.min(length, RUN_START_BYTES));
-    while (this.ready()) {
-      if (this.runFilled < length) this.fillRun(length);
-      else if (this.takeTrailerByte()) return this.finishRun();
+  private gatherBlob(length: number): Buffer | undefined {
+    this.blob ??= Buffer.allocUnsafe(Math.min(length, BLOB_INITIAL_BYTES));
+    while (this.seekNextByte()) {
+      if (this.blobFilled < length) this.fillBlob(length);
+      else if (this.takeTrailerByte()) return this.finishBlob();
     }
     return undefined;
   }
 
-  private fillRun(length: number): void {
-    let run = this.run!;
-    const filled = this.runFilled;
+  private fillBlob(length: number): void {
+    let blob = this.blob!;
+    const filled = this.blobFilled;
     const count = Math.min(length - filled, this.chunk.length - this.position);
-    if (filled + count > run.length) {
-      run = Buffer.allocUnsafe(Math.min(length, Math.max(run.length * RUN_GROWTH, filled + count)));
-      this.run!.copy(run, 0, 0, filled);
-      this.run = run;
+    if (filled + count > blob.length) {
+      blob = Buffer.allocUnsafe(Math.min(length, Math.max(blob.length * BLOB_GROWTH_FACTOR, filled + count)));
+      this.blob!.copy(blob, 0, 0, filled);
+      this.blob = blob;
     }
-    this.chunk.copy(run, filled, this.position, this.position + count);
-    this.runFilled = filled + count;
+    this.chunk.copy(blob, filled, this.position, this.position + count);
+    this.blobFilled = filled + count;
     this.position += count;
   }
 
   /** True when the trailer is complete. */
   private takeTrailerByte(): boolean {
-    const expected = this.trailerTaken === 0 ? CR : LF;
-    const good = this.chunk[this.position++] === expected;
-    this.runEndedWell = this.trailerTaken === 0 ? good : this.runEndedWell && good;
-    this.trailerTaken += 1;
-    return this.trailerTaken === TRAILER_BYTES;
+    const expected = this.trailerBytesRead === 0 ? CR : LF;
+    const isExpected = this.chunk[this.position++] === expected;
+    this.blobEndedWithCrlf = this.trailerBytesRead === 0 ? isExpected : this.blobEndedWithCrlf && isExpected;
+    this.trailerBytesRead += 1;
+    return this.trailerBytesRead === TRAILER_BYTES;
   }
 
-  private finishRun(): Buffer {
-    const run = this.run!;
-    this.run = undefined;
-    this.runFilled = 0;
-    this.trailerTaken = 0;
-    return run;
+  private finishBlob(): Buffer {
+    const blob = this.blob!;
+    this.blob = undefined;
+    this.blobFilled = 0;
+    this.trailerBytesRead = 0;
+    return blob;
   }
 }

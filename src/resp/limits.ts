@@ -36,13 +36,13 @@ export interface ConnectionLimits {
    * requests in its slots, and takes as long as it has arguments.
    */
   readonly argumentsInFlightMax: number;
-  readonly requestsPerTurnMax: number;
+  readonly requestsPerIterationMax: number;
   /** With more unread bytes no request is taken up until the client has read. */
   readonly replyBytesSoft: number;
   /** Reply bytes that the requests in flight may bring, by the sizes of earlier replies: with more, no other request is taken up beside them. */
   readonly replyBytesExpectedMax: number;
   /** Expected size of a reply while nothing is known: it bounds what a client may ask for at first, before it has read anything. */
-  readonly replyBytesFirst: number;
+  readonly replyBytesInitialEstimate: number;
   /** A client with more unread bytes is cut off. One reply larger than this can't be sent. */
   readonly replyBytesMax: number;
   /** Unread messages of channels and invalidations that a client may have; above it a slow subscriber is disconnected. */
@@ -55,10 +55,10 @@ export interface ConnectionLimits {
 export const DEFAULT_CONNECTION_LIMITS: ConnectionLimits = {
   requestsInFlightMax: 1_024,
   argumentsInFlightMax: 32_768,
-  requestsPerTurnMax: 256,
+  requestsPerIterationMax: 256,
   replyBytesSoft: 1_048_576,
   replyBytesExpectedMax: 4_194_304,
-  replyBytesFirst: 65_536,
+  replyBytesInitialEstimate: 65_536,
   replyBytesMax: 268_435_456,
   pushBytesMax: 33_554_432,
   replyBatchBytes: 65_536,

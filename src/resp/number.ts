@@ -16,7 +16,7 @@ const INT64_DIGITS_MAX = 19;
 const INT64_MAX = 9223372036854775807n;
 const INT64_MIN = -9223372036854775808n;
 /** Redis prints a whole double as an integer when it lies in +-LLONG_MAX / 2. */
-const WHOLE_DOUBLE_MAX = 2 ** 62;
+const INTEGRAL_DOUBLE_MAX = 2 ** 62;
 
 const DOUBLE_SYNTAX = /^[+-]?(\d+(\.\d*)?|\.\d+)([eE][+-]?\d+)?$/;
 
@@ -40,8 +40,8 @@ export function parseInteger(bytes: Buffer, start: number, end: number): number 
 function parseLongInteger(text: string): number | bigint | undefined {
   const exact = BigInt(text);
   if (exact > INT64_MAX || exact < INT64_MIN) return undefined;
-  const near = Number(exact);
-  return Number.isSafeInteger(near) ? near : exact;
+  const approximate = Number(exact);
+  return Number.isSafeInteger(approximate) ? approximate : exact;
 }
 
 /** Reads what `formatDouble` writes, and any other decimal or exponent form; undefined for anything else. */
@@ -65,7 +65,7 @@ export function formatDouble(value: number): string {
   if (value === Number.NEGATIVE_INFINITY) return '-inf';
   if (value === 0) return Object.is(value, -0) ? '-0' : '0';
   if (Number.isSafeInteger(value)) return String(value);
-  if (Number.isInteger(value) && Math.abs(value) <= WHOLE_DOUBLE_MAX) return String(BigInt(value));
+  if (Number.isInteger(value) && Math.abs(value) <= INTEGRAL_DOUBLE_MAX) return String(BigInt(value));
   return formatShortest(value);
 }
 
@@ -75,13 +75,13 @@ function formatShortest(value: number): string {
   const { digits, power } = grisuDigits(Math.abs(value));
   const exponent = power + digits.length - 1;
   if (power >= 0 && exponent < digits.length + 7) return sign + digits + '0'.repeat(power);
-  if (power < 0 && (power > -7 || Math.abs(exponent) < 4)) return sign + pointed(digits, power);
+  if (power < 0 && (power > -7 || Math.abs(exponent) < 4)) return sign + insertDecimalPoint(digits, power);
   const fraction = digits.length > 1 ? `.${digits.slice(1)}` : '';
   return `${sign}${digits[0]}${fraction}e${exponent < 0 ? '-' : '+'}${Math.abs(exponent)}`;
 }
 
-function pointed(digits: string, power: number): string {
-  const whole = digits.length + power;
-  if (whole <= 0) return `0.${'0'.repeat(-whole)}${digits}`;
-  return `${digits.slice(0, whole)}.${digits.slice(whole)}`;
+function insertDecimalPoint(digits: string, power: number): string {
+  const integerDigits = digits.length + power;
+  if (integerDigits <= 0) return `0.${'0'.repeat(-integerDigits)}${digits}`;
+  return `${digits.slice(0, integerDigits)}.${digits.slice(integerDigits)}`;
 }

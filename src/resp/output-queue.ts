@@ -10,29 +10,35 @@
  */
 import { invariant } from '../util/assert.js';
 import type { ByteStream } from './byte-stream.js';
-import { encodeReply, encodeSteps, type Protocol, replyBytes, STEP_BYTES } from './encoder.js';
+import {
+  encodeIncrementally,
+  encodeReply,
+  estimateReplyBytes,
+  INCREMENT_BYTES,
+  type Protocol,
+} from './encoder.js';
 import type { FairScheduler } from './fair-scheduler.js';
-import type { Ending } from './handler.js';
+import type { Completion } from './handler.js';
 import type { ConnectionLimits } from './limits.js';
 import type { Reply } from './reply.js';
 import { UnreadAllowance } from './unread-allowance.js';
 import type { ReplyWriter } from './writer.js';
 
-export class Outgoing {
+export class OutputQueue {
   bytesSent = 0;
   private readonly replies: ReplyQueue;
   /** undefined while the client reads: it may then leave `replyBytesSoft` unread. */
-  private unread: UnreadAllowance | undefined;
+  private unreadAllowance: UnreadAllowance | undefined;
   /** Bytes waiting here that are already counted in the server's total. */
-  private heldBytes = 0;
+  private reportedBytes = 0;
 
   constructor(
     private readonly stream: ByteStream,
     private readonly limits: ConnectionLimits,
     private readonly writer: ReplyWriter,
-    private readonly turns: Pick<FairScheduler, 'held' | 'isTimeUp' | 'unread'>,
+    private readonly scheduler: Pick<FairScheduler, 'replyThrottle' | 'isTimeUp' | 'unreadBudget'>,
   ) {
-    this.replies = new ReplyQueue(limits.replyBytesFirst);
+    this.replies = new ReplyQueue(limits.replyBytesInitialEstimate);
   }
 
   /** Requests whose replies have not been handed to the stream. */
@@ -52,16 +58,16 @@ export class Outgoing {
 
   /** Reply bytes that the client has not taken. */
   get unreadBytes(): number {
-    return this.replies.waitingBytes + this.stream.unsentBytes;
+    return this.replies.queuedBytes + this.stream.unsentBytes;
   }
 
   /** True when it is so little that it can be sent together with other clients' answers. */
   get isSmall(): boolean {
-    return this.replies.ready && this.replies.waitingBytes < this.limits.replyBatchBytes;
+    return this.replies.ready && this.replies.queuedBytes < this.limits.replyBatchBytes;
   }
 
   /** Whether another request may be taken up. */
-  get hasRoom(): boolean {
+  get hasCapacity(): boolean {
     const { length, argumentsInFlight, expectedBytes, nextBytes } = this.replies;
     const { unreadBytes } = this;
     return (
@@ -69,32 +75,32 @@ export class Outgoing {
       argumentsInFlight <= this.limits.argumentsInFlightMax &&
       expectedBytes <= this.limits.replyBytesExpectedMax &&
       (unreadBytes <= this.limits.replyBytesSoft ||
-        this.unread?.admits(unreadBytes, expectedBytes + nextBytes) === true)
+        this.unreadAllowance?.admits(unreadBytes, expectedBytes + nextBytes) === true)
     );
   }
 
-  take(protocol: Protocol, argumentCount: number): ReplyPlace {
-    return this.replies.take(protocol, argumentCount);
+  reserve(protocol: Protocol, argumentCount: number): PendingReply {
+    return this.replies.reserve(protocol, argumentCount);
   }
 
   /** False when more is waiting for the client than is kept for any. */
-  fill(place: ReplyPlace, ending: Ending): boolean {
-    this.replies.fill(place, ending);
-    this.reportHeld();
+  complete(pending: PendingReply, completion: Completion): boolean {
+    this.replies.complete(pending, completion);
+    this.reportToThrottle();
     return this.unreadBytes <= this.limits.replyBytesMax;
   }
 
   /** False when the client leaves more pushed messages unread than are kept for any. */
-  push(message: Reply, protocol: Protocol, behindAll: boolean): boolean {
+  push(message: Reply, protocol: Protocol, afterPending: boolean): boolean {
     const { replies, limits } = this;
-    replies.push(message, protocol, behindAll);
+    replies.push(message, protocol, afterPending);
     // Many messages may come in one callback: then none of them could be sent before.
     if (replies.pushedBytes > limits.pushBytesMax) this.flush();
     return replies.pushedBytes <= limits.pushBytesMax;
   }
 
-  isFront(place: ReplyPlace): boolean {
-    return this.replies.isFront(place);
+  isFront(pending: PendingReply): boolean {
+    return this.replies.isFront(pending);
   }
 
   /** Writes the replies that are ready, as long as the client reads or may leave more unread. */
@@ -102,62 +108,62 @@ export class Outgoing {
     if (!this.mayWrite) return;
     do {
       if (!this.replies.isFrontLarge) this.replies.encodeFront(this.writer);
-      else if (this.turns.isTimeUp()) break;
-      else this.writeStep();
+      else if (this.scheduler.isTimeUp()) break;
+      else this.writeIncrement();
       if (this.writer.length >= this.limits.replyBatchBytes) this.writeBatch();
     } while (this.mayWrite);
     if (this.writer.length > 0) this.writeBatch();
-    this.reportHeld();
+    this.reportToThrottle();
   }
 
   /** After a flush: true when the turn ended before everything was written that the client would take. */
   get mayWrite(): boolean {
     return (
       this.replies.ready &&
-      this.stream.unsentBytes <= (this.unread?.allowedBytes ?? this.limits.replyBytesSoft)
+      this.stream.unsentBytes <= (this.unreadAllowance?.allowedBytes ?? this.limits.replyBytesSoft)
     );
   }
 
-  private writeStep(): void {
-    const piece = this.replies.encodeStep(this.writer);
-    if (piece === undefined) return;
+  private writeIncrement(): void {
+    const chunk = this.replies.encodeIncrement(this.writer);
+    if (chunk === undefined) return;
     this.writeBatch();
-    this.write(piece);
+    this.write(chunk);
   }
 
   /** Called when a request waits for room: `stuck` follows if the client doesn't make any by reading. */
-  watch(): void {
-    if (this.stream.unsentBytes > 0) this.stream.watch(this.allowance().silenceMs);
+  startStallTimer(): void {
+    if (this.stream.unsentBytes > 0) this.stream.watch(this.allowance().stallTimeoutMs);
   }
 
   /** The client has taken nothing for a while. False when it can't be allowed more. */
-  stuck(): boolean {
+  growAllowance(): boolean {
     return this.allowance().grow();
   }
 
   drained(): void {
-    this.unread?.reset();
-    this.unread = undefined;
+    this.unreadAllowance?.reset();
+    this.unreadAllowance = undefined;
   }
 
   private allowance(): UnreadAllowance {
-    this.unread ??= new UnreadAllowance(this.limits, this.turns.unread);
-    return this.unread;
+    this.unreadAllowance ??= new UnreadAllowance(this.limits, this.scheduler.unreadBudget);
+    return this.unreadAllowance;
   }
 
   clear(): void {
     this.replies.clear();
-    this.reportHeld();
+    this.reportToThrottle();
     this.drained();
   }
 
   /** Reports the waiting bytes to the server's total. Pushed messages are left out: clients share them, and they have a bound of their own. */
-  private reportHeld(): void {
-    const heldBytes = this.replies.waitingBytes - this.replies.pushedBytes;
-    if (heldBytes === this.heldBytes) return;
-    const change = heldBytes - this.heldBytes;
-    this.heldBytes = heldBytes;
-    this.turns.held.changed(change);
+  private reportToThrottle(): void {
+    const queuedBytes = this.replies.queuedBytes - this.replies.pushedBytes;
+    if (queuedBytes === this.reportedBytes) return;
+    const change = queuedBytes - this.reportedBytes;
+    this.reportedBytes = queuedBytes;
+    this.scheduler.replyThrottle.addBytes(change);
   }
 
   private writeBatch(): void {
@@ -176,41 +182,41 @@ export class Outgoing {
 // before one that came earlier, and before the replies to come, so that it waits for none of them.
 //
 // Invariants: replies leave in the order in which their places were taken, pushes in the order of pushing; each place is filled once;
-// `waitingBytes` is the sum of the estimated sizes of what is filled in and has not left, `pushedBytes` the part of it that was pushed;
+// `queuedBytes` is the sum of the estimated sizes of what is filled in and has not left, `pushedBytes` the part of it that was pushed;
 // `argumentsInFlight` are those of the requests whose places are not filled in.
 
-export interface ReplyPlace {
+export interface PendingReply {
   /** The protocol of the connection when the request came. */
   protocol: Protocol;
-  answered: boolean;
+  isComplete: boolean;
   /** Arguments of the request that this reply answers. */
   readonly argumentCount: number;
   /** Undefined when there is none yet, or the client wants no replies. */
   reply: Reply | undefined;
   /** The connection ends here: neither this place nor any behind it is sent. */
-  isEnd: boolean;
+  closesConnection: boolean;
   /** Estimate of the bytes that are still to be written. */
   bytes: number;
   /** The steps that are left of a large reply that has begun to be sent. */
-  steps: Iterator<Buffer | undefined> | undefined;
+  increments: Iterator<Buffer | undefined> | undefined;
   readonly isPush: boolean;
 }
 
 /** When a reply is smaller than expected, this share of the difference is still expected of the next one. */
-const EXPECTATION_KEPT = 7 / 8;
+const ESTIMATE_DECAY = 7 / 8;
 /** Places that have left are cut off when there are this many. */
 const TRIM_LENGTH = 512;
 
 class ReplyQueue {
-  private places: ReplyPlace[] = [];
+  private entries: PendingReply[] = [];
   /** Index of the first place that has not been sent. */
   private front = 0;
-  private waiting = 0;
-  private pushed = 0;
+  private queuedByteCount = 0;
+  private pushedByteCount = 0;
   /** Pushed messages among the places that have not left. */
-  private pushes = 0;
+  private pushCount = 0;
   /** Answered requests among the places that have not been sent. */
-  private answered = 0;
+  private completedCount = 0;
   argumentsInFlight = 0;
 
   /**
@@ -221,25 +227,25 @@ class ReplyQueue {
 
   /** Requests whose replies have not been sent. */
   get length(): number {
-    return this.places.length - this.front - this.pushes;
+    return this.entries.length - this.front - this.pushCount;
   }
 
   /** True when nothing is left to be sent. */
   get isEmpty(): boolean {
-    return this.places.length === this.front || this.places[this.front]!.isEnd;
+    return this.entries.length === this.front || this.entries[this.front]!.closesConnection;
   }
 
-  get waitingBytes(): number {
-    return this.waiting;
+  get queuedBytes(): number {
+    return this.queuedByteCount;
   }
 
   get pushedBytes(): number {
-    return this.pushed;
+    return this.pushedByteCount;
   }
 
   /** Bytes expected of all replies that are not there yet. */
   get expectedBytes(): number {
-    return (this.length - this.answered) * this.expectedReplyBytes;
+    return (this.length - this.completedCount) * this.expectedReplyBytes;
   }
 
   /** Expected size of the next reply. */
@@ -249,124 +255,126 @@ class ReplyQueue {
 
   /** Whether the first place can be sent. */
   get ready(): boolean {
-    const place = this.places[this.front];
-    return place?.answered === true && !place.isEnd;
+    const pending = this.entries[this.front];
+    return pending?.isComplete === true && !pending.closesConnection;
   }
 
   /** Whether the first place is sent in steps. */
   get isFrontLarge(): boolean {
-    return this.places[this.front]!.bytes > STEP_BYTES || this.places[this.front]!.steps !== undefined;
+    return (
+      this.entries[this.front]!.bytes > INCREMENT_BYTES || this.entries[this.front]!.increments !== undefined
+    );
   }
 
-  isFront(place: ReplyPlace): boolean {
-    return this.places[this.front] === place;
+  isFront(pending: PendingReply): boolean {
+    return this.entries[this.front] === pending;
   }
 
-  take(protocol: Protocol, argumentCount: number): ReplyPlace {
-    const place: ReplyPlace = {
+  reserve(protocol: Protocol, argumentCount: number): PendingReply {
+    const pending: PendingReply = {
       protocol,
-      answered: false,
+      isComplete: false,
       argumentCount,
       reply: undefined,
-      isEnd: false,
+      closesConnection: false,
       bytes: 0,
-      steps: undefined,
+      increments: undefined,
       isPush: false,
     };
-    this.places.push(place);
+    this.entries.push(pending);
     this.argumentsInFlight += argumentCount;
-    return place;
+    return pending;
   }
 
-  /** `behindAll`: also behind the replies to come. */
-  push(message: Reply, protocol: Protocol, behindAll: boolean): void {
-    const bytes = replyBytes(message);
-    const place: ReplyPlace = {
+  /** `afterPending`: also behind the replies to come. */
+  push(message: Reply, protocol: Protocol, afterPending: boolean): void {
+    const bytes = estimateReplyBytes(message);
+    const pending: PendingReply = {
       protocol,
-      answered: true,
+      isComplete: true,
       argumentCount: 0,
       reply: message,
-      isEnd: false,
+      closesConnection: false,
       bytes,
-      steps: undefined,
+      increments: undefined,
       isPush: true,
     };
-    let at = this.places.length;
-    while (!behindAll && at > this.front && !this.places[at - 1]!.answered) at--;
-    if (at === this.places.length) this.places.push(place);
-    else this.places.splice(at, 0, place);
-    this.pushes += 1;
-    this.pushed += bytes;
-    this.waiting += bytes;
+    let at = this.entries.length;
+    while (!afterPending && at > this.front && !this.entries[at - 1]!.isComplete) at--;
+    if (at === this.entries.length) this.entries.push(pending);
+    else this.entries.splice(at, 0, pending);
+    this.pushCount += 1;
+    this.pushedByteCount += bytes;
+    this.queuedByteCount += bytes;
   }
 
-  fill(place: ReplyPlace, ending: Ending): void {
-    invariant(!place.answered, 'a request was answered twice');
-    place.answered = true;
-    this.answered += 1;
-    this.argumentsInFlight -= place.argumentCount;
-    if (ending.kind === 'close') place.isEnd = true;
-    else if (ending.kind !== 'silence') {
-      place.reply = ending;
-      place.bytes = replyBytes(ending);
+  complete(pending: PendingReply, completion: Completion): void {
+    invariant(!pending.isComplete, 'a request was answered twice');
+    pending.isComplete = true;
+    this.completedCount += 1;
+    this.argumentsInFlight -= pending.argumentCount;
+    if (completion.kind === 'close') pending.closesConnection = true;
+    else if (completion.kind !== 'silence') {
+      pending.reply = completion;
+      pending.bytes = estimateReplyBytes(completion);
     }
-    this.waiting += place.bytes;
-    const less = this.expectedReplyBytes - place.bytes;
-    this.expectedReplyBytes = place.bytes + (less > 0 ? less * EXPECTATION_KEPT : 0);
+    this.queuedByteCount += pending.bytes;
+    const overestimate = this.expectedReplyBytes - pending.bytes;
+    this.expectedReplyBytes = pending.bytes + (overestimate > 0 ? overestimate * ESTIMATE_DECAY : 0);
   }
 
   /** Encodes the next step of the first place, which is ready and large. Answers bytes that follow what is in the writer, if there are any. */
-  encodeStep(out: ReplyWriter): Buffer | undefined {
-    const place = this.places[this.front]!;
-    place.steps ??= encodeSteps(place.reply!, place.protocol, out);
+  encodeIncrement(out: ReplyWriter): Buffer | undefined {
+    const pending = this.entries[this.front]!;
+    pending.increments ??= encodeIncrementally(pending.reply!, pending.protocol, out);
     const before = out.length;
-    const { done, value } = place.steps.next();
-    const written = Math.min(place.bytes, out.length - before + (value?.length ?? 0));
-    this.written(place, written);
-    if (done === true) this.leave(place);
+    const { done, value } = pending.increments.next();
+    const markWritten = Math.min(pending.bytes, out.length - before + (value?.length ?? 0));
+    this.markWritten(pending, markWritten);
+    if (done === true) this.dequeue(pending);
     return value ?? undefined;
   }
 
   /** Encodes the first place, which is ready. */
   encodeFront(out: ReplyWriter): void {
-    const place = this.places[this.front]!;
-    if (place.reply !== undefined) encodeReply(place.reply, place.protocol, out);
-    this.leave(place);
+    const pending = this.entries[this.front]!;
+    if (pending.reply !== undefined) encodeReply(pending.reply, pending.protocol, out);
+    this.dequeue(pending);
   }
 
-  private leave(place: ReplyPlace): void {
+  private dequeue(pending: PendingReply): void {
     this.front += 1;
-    if (place.isPush) this.pushes -= 1;
-    else this.answered -= 1;
-    this.written(place, place.bytes);
+    if (pending.isPush) this.pushCount -= 1;
+    else this.completedCount -= 1;
+    this.markWritten(pending, pending.bytes);
     // The array keeps the place for a while; it must not keep the payload.
-    place.reply = undefined;
-    place.steps = undefined;
+    pending.reply = undefined;
+    pending.increments = undefined;
     this.trim();
   }
 
-  private written(place: ReplyPlace, bytes: number): void {
-    place.bytes -= bytes;
-    this.waiting -= bytes;
-    if (place.isPush) this.pushed -= bytes;
+  private markWritten(pending: PendingReply, bytes: number): void {
+    pending.bytes -= bytes;
+    this.queuedByteCount -= bytes;
+    if (pending.isPush) this.pushedByteCount -= bytes;
   }
 
   clear(): void {
-    this.places = [];
+    this.entries = [];
     this.front = 0;
-    this.waiting = 0;
-    this.pushes = 0;
-    this.pushed = 0;
-    this.answered = 0;
+    this.queuedByteCount = 0;
+    this.pushCount = 0;
+    this.pushedByteCount = 0;
+    this.completedCount = 0;
     this.argumentsInFlight = 0;
   }
 
   private trim(): void {
-    if (this.front === this.places.length) {
-      this.places.length = 0;
+    if (this.front === this.entries.length) {
+      this.entries.length = 0;
       this.front = 0;
     } else if (this.front === TRIM_LENGTH) {
-      this.places = this.places.slice(TRIM_LENGTH);
+      this.entries = this.entries.slice(TRIM_LENGTH);
       this.front = 0;
     }
   }

@@ -10,7 +10,7 @@ import type { Reply } from './reply.js';
 /** Aggregates with fewer elements are kept as objects. */
 export const PACKED_MIN = 4096;
 /** Bytes that another dialect may need for an element besides those that are here. */
-const DIALECT_BYTES = 8;
+const DIALECT_OVERHEAD_BYTES = 8;
 
 /** The elements, without the head that says how many they are. */
 export interface PackedElements {
@@ -19,11 +19,11 @@ export interface PackedElements {
   /** An element may begin in one chunk and end in another. */
   readonly chunks: readonly Buffer[];
   /** True when each element is a string or an integer, which every dialect writes the same way. */
-  readonly arePlain: boolean;
+  readonly isDialectIndependent: boolean;
 }
 
-export type Listing = 'array' | 'set';
-export type Pairing = 'map' | 'pairs' | 'keyed';
+export type ListKind = 'array' | 'set';
+export type MapKind = 'map' | 'pairs' | 'keyed';
 
 abstract class Packed {
   constructor(readonly packed: PackedElements) {}
@@ -31,7 +31,7 @@ abstract class Packed {
   /** About the bytes that they take once encoded. */
   get bytes(): number {
     const { chunks, count } = this.packed;
-    return chunks.reduce((sum, { length }) => sum + length, count * DIALECT_BYTES);
+    return chunks.reduce((sum, { length }) => sum + length, count * DIALECT_OVERHEAD_BYTES);
   }
 
   /** Decodes the elements one by one, so that a caller can let go of each. */
@@ -39,7 +39,7 @@ abstract class Packed {
     const decoder = new ReplyDecoder();
     for (const chunk of this.packed.chunks) {
       decoder.feed(chunk);
-      for (let one = decoder.next(); one !== undefined; one = decoder.next()) yield one;
+      for (let element = decoder.next(); element !== undefined; element = decoder.next()) yield element;
     }
   }
 }
@@ -48,7 +48,7 @@ export class PackedList extends Packed {
   private decoded: readonly Reply[] | undefined;
 
   constructor(
-    readonly kind: Listing,
+    readonly kind: ListKind,
     packed: PackedElements,
   ) {
     super(packed);
@@ -64,22 +64,22 @@ export class PackedEntries extends Packed {
   private decoded: readonly (readonly [Reply, Reply])[] | undefined;
 
   constructor(
-    readonly kind: Pairing,
+    readonly kind: MapKind,
     packed: PackedElements,
   ) {
     super(packed);
   }
 
   get entries(): readonly (readonly [Reply, Reply])[] {
-    this.decoded ??= [...this.inPairs()];
+    this.decoded ??= [...this.decodeEntries()];
     return this.decoded;
   }
 
-  private *inPairs(): Generator<readonly [Reply, Reply], void> {
+  private *decodeEntries(): Generator<readonly [Reply, Reply], void> {
     let first: Reply | undefined;
-    for (const one of this.elements()) {
-      if (first !== undefined) yield [first, one];
-      first = first === undefined ? one : undefined;
+    for (const element of this.elements()) {
+      if (first !== undefined) yield [first, element];
+      first = first === undefined ? element : undefined;
     }
   }
 }
@@ -87,5 +87,5 @@ export class PackedEntries extends Packed {
 export const isPacked = (reply: Reply): reply is PackedList | PackedEntries => reply instanceof Packed;
 
 /** Whether every dialect writes it the same way. */
-export const isPlain = ({ kind }: Reply): boolean =>
+export const encodesIdentically = ({ kind }: Reply): boolean =>
   kind === 'bulk' || kind === 'latin1' || kind === 'integer';

@@ -4,16 +4,16 @@
  */
 import { FormatError } from '../util/bytes.js';
 import { DEFAULT_DECODER_LIMITS, ReplyDecoder } from './decoder.js';
-import { encodeReply, openBulk } from './encoder.js';
+import { encodeReply, writeBulkHeader } from './encoder.js';
 import {
+  encodesIdentically,
   isPacked,
-  isPlain,
-  type Listing,
+  type ListKind,
+  type MapKind,
   PACKED_MIN,
   type PackedElements,
   PackedEntries,
   PackedList,
-  type Pairing,
 } from './packed.js';
 import type { Reply } from './reply.js';
 import { ReplyWriter } from './writer.js';
@@ -26,23 +26,23 @@ const COPIED_BYTES_MAX = 4096;
 type Entry = readonly [Reply, Reply];
 
 /** A list of all these elements, in their order. */
-export function listOf(kind: Listing, elements: Iterable<Reply>): Reply {
-  const list = new ListInTheMaking(kind);
+export function buildList(kind: ListKind, elements: Iterable<Reply>): Reply {
+  const list = new ListBuilder(kind);
   for (const element of elements) list.add(element);
   return list.finish();
 }
 
 /** A list whose elements are added one by one. */
-export class ListInTheMaking {
+export class ListBuilder {
   private items: Reply[] = [];
   private packer: Packer | undefined;
 
-  constructor(private readonly kind: Listing) {}
+  constructor(private readonly kind: ListKind) {}
 
   add(element: Reply): void {
     if (this.packer !== undefined) return this.packer.add(element);
     if (this.items.push(element) < PACKED_MIN) return;
-    this.packer = packerOf(this.items);
+    this.packer = createPacker(this.items);
     this.items = [];
   }
 
@@ -53,29 +53,29 @@ export class ListInTheMaking {
 }
 
 /** The elements of all these lists, one list behind the other. What is packed stays so. */
-export function joined(kind: Listing, lists: readonly Reply[]): Reply {
+export function concatLists(kind: ListKind, lists: readonly Reply[]): Reply {
   const parts = lists.filter((list) => 'items' in list);
   if (!parts.some(isPacked)) return { kind, items: parts.flatMap(({ items }) => items) };
-  const packed = parts.map((part) => (isPacked(part) ? part.packed : packerOf(part.items).finish()));
+  const packed = parts.map((part) => (isPacked(part) ? part.packed : createPacker(part.items).finish()));
   return new PackedList(kind, {
     count: packed.reduce((sum, { count }) => sum + count, 0),
     chunks: packed.flatMap(({ chunks }) => chunks),
-    arePlain: packed.every(({ arePlain }) => arePlain),
+    isDialectIndependent: packed.every(({ isDialectIndependent }) => isDialectIndependent),
   });
 }
 
 /** An aggregate of all these entries, in their order. */
-export function entriesOf(kind: Pairing, elements: Iterable<Entry>): Reply {
+export function buildEntries(kind: MapKind, elements: Iterable<Entry>): Reply {
   const entries: Entry[] = [];
   let packer: Packer | undefined;
   for (const entry of elements) {
-    if (packer !== undefined) for (const one of entry) packer.add(one);
-    else if (entries.push(entry) === PACKED_MIN) packer = packerOf(entries.flat());
+    if (packer !== undefined) for (const element of entry) packer.add(element);
+    else if (entries.push(entry) === PACKED_MIN) packer = createPacker(entries.flat());
   }
   return packer === undefined ? { kind, entries } : new PackedEntries(kind, packer.finish());
 }
 
-function packerOf(elements: readonly Reply[]): Packer {
+function createPacker(elements: readonly Reply[]): Packer {
   const packer = new Packer();
   for (const element of elements) packer.add(element);
   return packer;
@@ -89,10 +89,10 @@ class Packer {
 
   add(element: Reply): void {
     this.count += 1;
-    this.arePlain &&= isPlain(element);
+    this.arePlain &&= encodesIdentically(element);
     const { writer } = this;
     if (element.kind === 'bulk' && element.bytes.length > COPIED_BYTES_MAX) {
-      openBulk(element.bytes, writer);
+      writeBulkHeader(element.bytes, writer);
       this.chunks.push(writer.take(), element.bytes);
       writer.crlf();
     } else {
@@ -102,43 +102,43 @@ class Packer {
   }
 
   finish(): PackedElements {
-    const { arePlain, chunks, count, writer } = this;
+    const { arePlain: isDialectIndependent, chunks, count, writer } = this;
     if (writer.length > 0) chunks.push(writer.take());
-    return { count, arePlain, chunks };
+    return { count, isDialectIndependent, chunks };
   }
 }
 
-const HEAD_BYTES_MAX = 64;
+const HEADER_BYTES_MAX = 64;
 /** The head of an aggregate: the kind that a map stands for, its type, and its number of elements. */
-const HEAD = /^(?:\|1\r\n\+(pairs|keyed)\r\n#t\r\n)?([*~%])(\d{1,9})\r\n/;
+const HEADER = /^(?:\|1\r\n\+(pairs|keyed)\r\n#t\r\n)?([*~%])(\d{1,9})\r\n/;
 
 /** Reads a reply in the `peer` dialect that comes in parts, each decoded as it arrives. */
-export class PartsReader {
+export class ChunkedReplyReader {
   private reader: ElementsReader | ReplyDecoder | undefined;
-  private whole: Reply | undefined;
+  private reply: Reply | undefined;
 
   /** The whole reply, once all of it has come. An empty part may follow: nodes of the first version send one. */
   next(part: Buffer): Reply | undefined {
-    if (part.length === 0) return this.whole;
-    if (this.whole !== undefined) throw new FormatError('reply: more than was announced');
+    if (part.length === 0) return this.reply;
+    if (this.reply !== undefined) throw new FormatError('reply: more than was announced');
     if (this.reader === undefined) this.begin(part);
     else this.reader.feed(part);
-    this.whole = this.reader!.next();
-    return this.whole;
+    this.reply = this.reader!.next();
+    return this.reply;
   }
 
   private begin(part: Buffer): void {
-    const [head, mark, type, digits] = HEAD.exec(part.toString('latin1', 0, HEAD_BYTES_MAX)) ?? [];
+    const [header, variant, type, digits] = HEADER.exec(part.toString('latin1', 0, HEADER_BYTES_MAX)) ?? [];
     const count = Number(digits);
-    if (head === undefined || !(count >= PACKED_MIN)) {
+    if (header === undefined || !(count >= PACKED_MIN)) {
       this.reader = new ReplyDecoder();
       return this.reader.feed(part);
     }
     this.reader =
       type === '%'
-        ? new ElementsReader(2 * count, (packed) => new PackedEntries((mark ?? 'map') as Pairing, packed))
+        ? new ElementsReader(2 * count, (packed) => new PackedEntries((variant ?? 'map') as MapKind, packed))
         : new ElementsReader(count, (packed) => new PackedList(type === '~' ? 'set' : 'array', packed));
-    this.reader.feed(part.subarray(head.length));
+    this.reader.feed(part.subarray(header.length));
   }
 }
 
@@ -147,12 +147,12 @@ class ElementsReader {
   private readonly decoder = new ReplyDecoder();
   private readonly chunks: Buffer[] = [];
   private bytes = 0;
-  private seen = 0;
+  private decodedCount = 0;
   private arePlain = true;
 
   constructor(
     private readonly count: number,
-    private readonly whole: (packed: PackedElements) => Reply,
+    private readonly buildReply: (packed: PackedElements) => Reply,
   ) {}
 
   feed(chunk: Buffer): void {
@@ -165,12 +165,12 @@ class ElementsReader {
 
   next(): Reply | undefined {
     const { chunks, count, decoder } = this;
-    for (let one = decoder.next(); one !== undefined; one = decoder.next()) {
-      this.seen += 1;
-      this.arePlain &&= isPlain(one);
+    for (let element = decoder.next(); element !== undefined; element = decoder.next()) {
+      this.decodedCount += 1;
+      this.arePlain &&= encodesIdentically(element);
     }
-    if (this.seen < count) return undefined;
-    if (this.seen > count || decoder.partial) throw new FormatError('reply: more than was announced');
-    return this.whole({ count, chunks, arePlain: this.arePlain });
+    if (this.decodedCount < count) return undefined;
+    if (this.decodedCount > count || decoder.partial) throw new FormatError('reply: more than was announced');
+    return this.buildReply({ count, chunks, isDialectIndependent: this.arePlain });
   }
 }

@@ -72,7 +72,7 @@ export class RequestParser {
     for (;;) {
       switch (this.stage) {
         case 'request':
-          if (!this.begin()) return undefined;
+          if (!this.startRequest()) return undefined;
           break;
         case 'inline': {
           const argv = this.takeInline();
@@ -103,7 +103,7 @@ export class RequestParser {
     this.inputBuffer.clear();
   }
 
-  private begin(): boolean {
+  private startRequest(): boolean {
     const byte = this.inputBuffer.peek();
     if (byte === -1) return false;
     this.stage = byte === STAR ? 'count' : 'inline';
@@ -117,7 +117,7 @@ export class RequestParser {
     const end = line[line.length - 1] === CR ? line.length - 1 : line.length;
     const argv = splitInline(line.subarray(0, end));
     if (argv === undefined) this.fail('Protocol error: unbalanced quotes in request');
-    if (speaksHttp(argv)) this.fail('Possible SECURITY ATTACK: HTTP spoken to a RESP port', true);
+    if (looksLikeHttp(argv)) this.fail('Possible SECURITY ATTACK: HTTP spoken to a RESP port', true);
     this.stage = 'request';
     return argv;
   }
@@ -173,7 +173,7 @@ export class RequestParser {
   }
 
   private takeBulk(): boolean {
-    const bytes = this.inputBuffer.takeRun(this.bulkBytes);
+    const bytes = this.inputBuffer.takeBlob(this.bulkBytes);
     if (bytes === undefined) return false;
     this.argv.push(bytes);
     this.argumentsLeft -= 1;
@@ -205,9 +205,9 @@ function firstCharacter(line: Buffer): string {
  * scripting). `POST` and `Host:` come before the body, so the connection dies before it. The method GET is left
  * alone: it is a Redis command.
  */
-function speaksHttp(argv: readonly Buffer[]): boolean {
+function looksLikeHttp(argv: readonly Buffer[]): boolean {
   const name = argv[0];
   if (name === undefined || (name.length !== 4 && name.length !== 5)) return false;
-  const word = name.toString('latin1').toLowerCase();
-  return word === 'post' || word === 'host:';
+  const lowerName = name.toString('latin1').toLowerCase();
+  return lowerName === 'post' || lowerName === 'host:';
 }

@@ -7,30 +7,30 @@
  */
 
 /** The number of active clients is counted anew after this many answers. */
-const ROUND = 64;
+const REPLIES_PER_ROUND = 64;
 /** With fewer clients answers are sent one by one. */
-const MANY = 8;
+const BATCHING_CLIENTS_MIN = 8;
 
-export interface Answered {
+export interface BatchedClient {
   /** The last round in which the client was answered; 0: none. */
   round: number;
   send(): void;
 }
 
 export class ReplyBatcher {
-  private waiting: Answered[] = [];
+  private waiting: BatchedClient[] = [];
   /** Answers of this round, the clients that they went to, and those of the round before. */
-  private answers = 0;
+  private replies = 0;
   private clients = 0;
-  private clientsBefore = 0;
+  private previousRoundClients = 0;
   private round = 1;
 
   /** `defer` runs a callback after the requests that have arrived. */
   constructor(private readonly defer: (run: () => void) => void) {}
 
-  send(client: Answered): void {
+  send(client: BatchedClient): void {
     this.count(client);
-    if (this.clientsBefore < MANY) return client.send();
+    if (this.previousRoundClients < BATCHING_CLIENTS_MIN) return client.send();
     this.waiting.push(client);
     if (this.waiting.length === 1) this.defer(() => this.sendAll());
   }
@@ -41,13 +41,13 @@ export class ReplyBatcher {
     for (const client of waiting) client.send();
   }
 
-  private count(client: Answered): void {
+  private count(client: BatchedClient): void {
     if (client.round !== this.round) this.clients++;
     client.round = this.round;
-    if (++this.answers < ROUND) return;
-    this.clientsBefore = this.clients;
+    if (++this.replies < REPLIES_PER_ROUND) return;
+    this.previousRoundClients = this.clients;
     this.clients = 0;
-    this.answers = 0;
+    this.replies = 0;
     this.round++;
   }
 }

@@ -8,12 +8,12 @@
  * next execution. That execution starts after all of them have arrived, so each of them sees every write that was acknowledged before it.
  */
 import type { Env, Timer } from '../runtime/env.js';
-import { replyBytes } from './encoder.js';
+import { estimateReplyBytes } from './encoder.js';
 import type { Reply } from './reply.js';
 
 /** As in handler.ts, which depends on this file. */
-type Ending = Reply | { readonly kind: 'silence' } | { readonly kind: 'close' };
-type Answer = (ending: Ending) => void;
+type Completion = Reply | { readonly kind: 'silence' } | { readonly kind: 'close' };
+type ReplyCallback = (completion: Completion) => void;
 
 const LARGE_BYTES = 262_144;
 /** Identical reads that may be under way while the size of their reply is not known. */
@@ -21,13 +21,13 @@ const UNKNOWN_RUNS_MAX = 4;
 /** How long the size of a reply is remembered, if it was large or a read has waited for it. */
 const REMEMBER_MS = 1000;
 /** After a large reply, the next execution waits about as long as it takes to build one, so that more clients can join it and others get their turn. */
-const REST_BYTES_PER_MS = 100_000;
-const REST_MS_MAX = 100;
+const DELAY_BYTES_PER_MS = 100_000;
+const DELAY_MS_MAX = 100;
 
 export interface SharedRead {
   /** Executes the read, and calls `done` exactly once. */
-  run(done: Answer): void;
-  readonly answer: Answer;
+  run(done: ReplyCallback): void;
+  readonly respond: ReplyCallback;
 }
 
 /** The reads with one id that are under way. */
@@ -36,9 +36,9 @@ interface Flight {
   running: number;
   waiting: SharedRead[];
   /** Set until the waiting reads may be started. */
-  start: Timer | undefined;
+  startTimer: Timer | undefined;
   /** Set while the size is remembered. */
-  timer: Timer | undefined;
+  expiryTimer: Timer | undefined;
 }
 
 export class ReplySharing {
@@ -54,58 +54,59 @@ export class ReplySharing {
   }
 
   /** Counts a read as under way until the returned function is called. */
-  track(id: string, answer: Answer): Answer {
-    const flight = this.flightOf(id);
+  track(id: string, respond: ReplyCallback): ReplyCallback {
+    const flight = this.getFlight(id);
     flight.running++;
-    return (ending) => {
+    return (completion) => {
       flight.running--;
-      this.ended(id, flight, ending);
-      answer(ending);
+      this.onReadCompleted(id, flight, completion);
+      respond(completion);
     };
   }
 
   /** Queues a read whose client has no earlier request under way. Reads with the same id must be interchangeable. */
   wait(id: string, read: SharedRead): void {
-    const flight = this.flightOf(id);
+    const flight = this.getFlight(id);
     flight.waiting.push(read);
     if (mayStart(flight)) this.startAfter(0, id, flight);
   }
 
-  private flightOf(id: string): Flight {
+  private getFlight(id: string): Flight {
     let flight = this.flights.get(id);
     if (flight === undefined) {
-      flight = { size: 'unknown', running: 0, waiting: [], start: undefined, timer: undefined };
+      flight = { size: 'unknown', running: 0, waiting: [], startTimer: undefined, expiryTimer: undefined };
       this.flights.set(id, flight);
     }
     return flight;
   }
 
-  private ended(id: string, flight: Flight, ending: Ending): void {
-    const bytes = ending.kind === 'close' || ending.kind === 'silence' ? 0 : replyBytes(ending);
+  private onReadCompleted(id: string, flight: Flight, completion: Completion): void {
+    const bytes =
+      completion.kind === 'close' || completion.kind === 'silence' ? 0 : estimateReplyBytes(completion);
     // An error, such as a timeout, says nothing about the size.
-    if (ending.kind !== 'error') flight.size = bytes >= LARGE_BYTES ? 'large' : 'small';
-    if (flight.size === 'large' || flight.waiting.length > 0) this.remember(id, flight);
+    if (completion.kind !== 'error') flight.size = bytes >= LARGE_BYTES ? 'large' : 'small';
+    if (flight.size === 'large' || flight.waiting.length > 0) this.rememberSize(id, flight);
     if (flight.size === 'large')
-      this.startAfter(Math.min(bytes / REST_BYTES_PER_MS, REST_MS_MAX), id, flight);
+      this.startAfter(Math.min(bytes / DELAY_BYTES_PER_MS, DELAY_MS_MAX), id, flight);
     else if (mayStart(flight)) this.startAfter(0, id, flight);
     this.forgetIfIdle(id, flight);
   }
 
-  private remember(id: string, flight: Flight): void {
-    flight.timer?.cancel();
-    flight.timer = this.after(REMEMBER_MS, () => {
-      flight.timer = undefined;
+  private rememberSize(id: string, flight: Flight): void {
+    flight.expiryTimer?.cancel();
+    flight.expiryTimer = this.after(REMEMBER_MS, () => {
+      flight.expiryTimer = undefined;
       this.forgetIfIdle(id, flight);
     });
   }
 
-  private forgetIfIdle(id: string, { running, waiting, timer }: Flight): void {
-    if (running === 0 && waiting.length === 0 && timer === undefined) this.flights.delete(id);
+  private forgetIfIdle(id: string, { running, waiting, expiryTimer }: Flight): void {
+    if (running === 0 && waiting.length === 0 && expiryTimer === undefined) this.flights.delete(id);
   }
 
   private startAfter(delayMs: number, id: string, flight: Flight): void {
-    flight.start ??= this.after(delayMs, () => {
-      flight.start = undefined;
+    flight.startTimer ??= this.after(delayMs, () => {
+      flight.startTimer = undefined;
       if (mayStart(flight)) this.start(id, flight);
     });
   }
@@ -114,12 +115,12 @@ export class ReplySharing {
     const reads = flight.waiting;
     flight.waiting = [];
     if (flight.size === 'small') {
-      for (const read of reads) read.run(this.track(id, read.answer));
+      for (const read of reads) read.run(this.track(id, read.respond));
       return;
     }
     reads[0]!.run(
-      this.track(id, (ending) => {
-        for (const { answer } of reads) answer(ending);
+      this.track(id, (completion) => {
+        for (const { respond } of reads) respond(completion);
       }),
     );
   }

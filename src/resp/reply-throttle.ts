@@ -10,25 +10,28 @@ import type { Env } from '../runtime/env.js';
 import { invariant } from '../util/assert.js';
 
 /** Encoded bytes. As objects small elements take ten times as much. */
-const HELD_BYTES_MAX = 33_554_432;
+const UNSENT_BYTES_MAX = 33_554_432;
 const WAIT_MS_MAX = 1000;
 
-export class HeldReplies {
+export class ReplyThrottle {
   private bytes = 0;
   private readonly waiting = new Set<() => void>();
   /** The waiting requests whose time is up, oldest first. */
   private readonly overdue = new Set<() => void>();
-  private isResting = false;
+  private isCoolingDown = false;
 
   constructor(
     private readonly after: Env['after'],
-    private readonly bytesMax = HELD_BYTES_MAX,
+    private readonly bytesMax = UNSENT_BYTES_MAX,
   ) {}
 
-  changed(byBytes: number): void {
-    this.bytes += byBytes;
-    invariant(this.bytes >= 0, 'more bytes of replies left than were held', { bytes: this.bytes, byBytes });
-    if (byBytes < 0 && this.waiting.size > 0 && this.bytes < this.bytesMax) this.letOneIn();
+  addBytes(deltaBytes: number): void {
+    this.bytes += deltaBytes;
+    invariant(this.bytes >= 0, 'more bytes of replies left than were held', {
+      bytes: this.bytes,
+      byBytes: deltaBytes,
+    });
+    if (deltaBytes < 0 && this.waiting.size > 0 && this.bytes < this.bytesMax) this.admitNext();
   }
 
   /** True when the request may run now. False: `run` is called when it may. */
@@ -42,25 +45,25 @@ export class HeldReplies {
     };
     const timer = this.after(WAIT_MS_MAX, () => {
       this.overdue.add(enter);
-      this.letOverdueIn();
+      this.admitOverdue();
     });
     this.waiting.add(enter);
     return false;
   }
 
-  private letOverdueIn(): void {
+  private admitOverdue(): void {
     const [enter] = this.overdue;
-    if (this.isResting || enter === undefined) return;
-    this.isResting = true;
+    if (this.isCoolingDown || enter === undefined) return;
+    this.isCoolingDown = true;
     enter();
     // A timer without a delay could still run in this turn.
     this.after(1, () => {
-      this.isResting = false;
-      this.letOverdueIn();
+      this.isCoolingDown = false;
+      this.admitOverdue();
     });
   }
 
-  private letOneIn(): void {
+  private admitNext(): void {
     for (const enter of this.waiting) return enter();
   }
 }

@@ -42,8 +42,8 @@ export const NULL_ARRAY: Reply = { kind: 'null', array: true };
 export const EMPTY_ARRAY: Reply = { kind: 'array', items: [] };
 
 export const simple = (text: string): Reply => ({ kind: 'simple', text });
-export const error = (text: string, why?: ErrorKind): Reply =>
-  why === undefined ? { kind: 'error', text } : { kind: 'error', text, why };
+export const error = (text: string, reason?: ErrorKind): Reply =>
+  reason === undefined ? { kind: 'error', text } : { kind: 'error', text, why: reason };
 export const integer = (value: number | bigint): Reply => ({ kind: 'integer', value });
 export const bulk = (bytes: Buffer | string): Reply => ({
   kind: 'bulk',

@@ -26,7 +26,7 @@ export interface RespServerOptions {
   readonly unreadBytesMax?: number;
   /** If set, only TLS is accepted. A function is called for each connection, and returns a new object once the certificate has changed. */
   readonly tls?: tls.TlsOptions | (() => tls.TlsOptions);
-  readonly env: Pick<Env, 'after' | 'defer' | 'log' | 'turnMs'>;
+  readonly env: Pick<Env, 'after' | 'defer' | 'log' | 'loopIterationMs'>;
   /** Connection ids, unique over the listeners of a process. */
   readonly nextConnectionId: () => number;
   readonly writer?: ReplyWriter;
@@ -48,9 +48,9 @@ const KEEP_ALIVE_MS = 300_000;
 const TLS_HANDSHAKE_MS = 10_000;
 /** How long a socket that this server closes is still read, so that its last reply arrives. */
 const LINGER_MS = 1_000;
-const REFUSAL = '-ERR max number of clients reached\r\n';
+const MAX_CLIENTS_ERROR = '-ERR max number of clients reached\r\n';
 
-const LISTEN_REASONS: Readonly<Record<string, string>> = {
+const LISTEN_ERROR_MESSAGES: Readonly<Record<string, string>> = {
   EADDRINUSE: 'the address is already in use',
   EACCES: 'no permission for this port',
   EADDRNOTAVAIL: 'this machine has no such address',
@@ -61,27 +61,27 @@ export class RespServer {
   private readonly options: RespServerOptions;
   private readonly listener: net.Server;
   private readonly writer: ReplyWriter;
-  private readonly turns: FairScheduler;
+  private readonly scheduler: FairScheduler;
   /** Every accepted socket, also those in a TLS handshake: they count against `maxClients`. */
   private readonly sockets = new Set<net.Socket>();
-  private readonly live = new Set<Connection>();
+  private readonly openConnections = new Set<Connection>();
   private accepted = 0;
   private rejected = 0;
   /** Totals of closed connections. */
-  private readonly gone = { bytesReceived: 0, bytesSent: 0, requests: 0 };
+  private readonly closedTotals = { bytesReceived: 0, bytesSent: 0, requests: 0 };
   private whenEmpty: (() => void) | undefined;
 
   constructor(options: RespServerOptions) {
     this.options = options;
     this.writer = options.writer ?? new ReplyWriter();
-    this.turns = new FairScheduler(
+    this.scheduler = new FairScheduler(
       (run) => options.env.defer(run),
       undefined,
       queueMicrotask,
-      () => options.env.turnMs(),
+      () => options.env.loopIterationMs(),
       (delayMs, run) => options.env.after(delayMs, run),
     );
-    if (options.unreadBytesMax !== undefined) this.turns.unread.limitTo(options.unreadBytesMax);
+    if (options.unreadBytesMax !== undefined) this.scheduler.unreadBudget.limitTo(options.unreadBytesMax);
     this.listener = this.createListener();
   }
 
@@ -109,16 +109,16 @@ export class RespServer {
   }
 
   connections(): IterableIterator<Connection> {
-    return this.live.values();
+    return this.openConnections.values();
   }
 
   get connectionCount(): number {
-    return this.live.size;
+    return this.openConnections.size;
   }
 
   counters(): RespCounters {
-    const total = { ...this.gone };
-    for (const connection of this.live) addCounts(total, connection);
+    const total = { ...this.closedTotals };
+    for (const connection of this.openConnections) addCounts(total, connection);
     return { connectionsAccepted: this.accepted, connectionsRejected: this.rejected, ...total };
   }
 
@@ -130,18 +130,18 @@ export class RespServer {
   /** Stops accepting, lets every connection answer what it took up, and cuts what is left after `drainMs`. */
   async stop(drainMs: number): Promise<void> {
     this.stopAccepting();
-    for (const connection of this.live) connection.closeAfterReplies();
+    for (const connection of this.openConnections) connection.closeAfterReplies();
     if (this.sockets.size === 0) return;
     const emptied = new Promise<void>((resolve) => {
       this.whenEmpty = resolve;
     });
-    const deadline = this.options.env.after(drainMs, () => this.cutAll());
+    const deadline = this.options.env.after(drainMs, () => this.killAll());
     await emptied;
     deadline.cancel();
   }
 
-  private cutAll(): void {
-    for (const connection of this.live) connection.kill();
+  private killAll(): void {
+    for (const connection of this.openConnections) connection.kill();
     for (const socket of this.sockets) socket.destroy();
   }
 
@@ -159,13 +159,13 @@ export class RespServer {
         if (this.admit(reading.socket)) this.serve(reading);
       });
     const current = typeof secure === 'function' ? secure : () => secure;
-    let shown = current();
-    const listener = tls.createServer({ handshakeTimeout: TLS_HANDSHAKE_MS, ...shown, ...common });
+    let certificate = current();
+    const listener = tls.createServer({ handshakeTimeout: TLS_HANDSHAKE_MS, ...certificate, ...common });
     // This must run before the server's own listener, which starts the handshake.
     listener.prependListener('connection', () => {
-      if (current() === shown) return;
-      shown = current();
-      listener.setSecureContext(shown);
+      if (current() === certificate) return;
+      certificate = current();
+      listener.setSecureContext(certificate);
     });
     // The raw socket, before any handshake.
     listener.on('connection', (socket: net.Socket) => this.admit(socket));
@@ -179,7 +179,7 @@ export class RespServer {
     socket.on('error', ignore);
     if (this.sockets.size >= this.options.maxClients) {
       this.rejected += 1;
-      if (this.options.tls === undefined) this.refuse(socket);
+      if (this.options.tls === undefined) this.reject(socket);
       else socket.destroy();
       return false;
     }
@@ -188,9 +188,9 @@ export class RespServer {
     return true;
   }
 
-  private refuse(socket: net.Socket): void {
-    socket.write(REFUSAL);
-    closeGently(socket, this.options.env);
+  private reject(socket: net.Socket): void {
+    socket.write(MAX_CLIENTS_ERROR);
+    closeGracefully(socket, this.options.env);
   }
 
   private track(socket: net.Socket): void {
@@ -212,25 +212,25 @@ export class RespServer {
         remoteAddress: endpoint(socket.remoteAddress, socket.remotePort),
         localAddress: endpoint(socket.localAddress, socket.localPort),
         limits,
-        turns: this.turns,
+        scheduler: this.scheduler,
         writer: this.writer,
-        cutOff: ({ id, remoteAddress, unsentBytes }, why) =>
-          env.log.warn('client cut off', { id, from: remoteAddress, unsentBytes, why }),
+        onOutputLimit: ({ id, remoteAddress, unsentBytes }, reason) =>
+          env.log.warn('client cut off', { id, from: remoteAddress, unsentBytes, why: reason }),
       },
       open,
     );
-    this.live.add(connection);
+    this.openConnections.add(connection);
     stream.drained = () => connection.drained();
-    socket.on('timeout', () => connection.stuck());
+    socket.on('timeout', () => connection.onStallTimeout());
     socket.on('end', () => connection.ended());
-    socket.on('close', () => this.forget(connection));
+    socket.on('close', () => this.removeConnection(connection));
     read((chunk) => connection.received(chunk));
   }
 
-  private forget(connection: Connection): void {
+  private removeConnection(connection: Connection): void {
     connection.closed();
-    this.live.delete(connection);
-    addCounts(this.gone, connection);
+    this.openConnections.delete(connection);
+    addCounts(this.closedTotals, connection);
   }
 }
 
@@ -263,8 +263,8 @@ class SocketStream implements ByteStream {
   }
 
   /** Uses the socket's own timer, because only that sees how far a large write has got. */
-  watch(silenceMs: number): void {
-    this.socket.setTimeout(silenceMs);
+  watch(timeoutMs: number): void {
+    this.socket.setTimeout(timeoutMs);
   }
 
   pause(): void {
@@ -276,7 +276,7 @@ class SocketStream implements ByteStream {
   }
 
   end(): void {
-    closeGently(this.socket, this.env);
+    closeGracefully(this.socket, this.env);
   }
 
   destroy(): void {
@@ -285,8 +285,8 @@ class SocketStream implements ByteStream {
 }
 
 /** Sends what was written and the end of the stream, and reads on until the client ends its side (then Node closes the socket). */
-function closeGently(socket: net.Socket, env: Pick<Env, 'after'>): void {
-  if (hasSaidAll(socket)) return void socket.destroy();
+function closeGracefully(socket: net.Socket, env: Pick<Env, 'after'>): void {
+  if (areBothSidesDone(socket)) return void socket.destroy();
   socket.end(() => {
     const deadline = env.after(LINGER_MS, () => socket.destroy());
     socket.once('close', () => deadline.cancel());
@@ -295,7 +295,7 @@ function closeGently(socket: net.Socket, env: Pick<Env, 'after'>): void {
 }
 
 /** Whether both sides have ended. The kernel still delivers what it has been given. TLS has an end of its own. */
-function hasSaidAll(socket: net.Socket): boolean {
+function areBothSidesDone(socket: net.Socket): boolean {
   return socket.readableEnded && socket.writableLength === 0 && !(socket instanceof tls.TLSSocket);
 }
 
@@ -315,7 +315,7 @@ function endpoint(host: string | undefined, port: number | undefined): string {
 
 function listenError(host: string, port: number, failure: NodeJS.ErrnoException): Error {
   const code = failure.code ?? failure.message;
-  const reason = LISTEN_REASONS[code];
+  const reason = LISTEN_ERROR_MESSAGES[code];
   return new Error(
     `cannot listen on ${endpoint(host, port)}: ${reason === undefined ? code : `${reason} (${code})`}`,
   );

@@ -10,15 +10,15 @@ import { invariant } from '../util/assert.js';
 import type { ConnectionLimits } from './limits.js';
 
 /** Longer than a busy reader pauses. A client that writes first waits this long a few times. */
-const PAUSE_MS = 50;
-const GROWTH = 4;
+const STALL_TIMEOUT_MS = 50;
+const GROWTH_FACTOR = 4;
 /** How long a client that can't get more may take nothing. */
-const LAST_PAUSE_MS = 5_000;
+const FINAL_STALL_TIMEOUT_MS = 5_000;
 /** Two clients at their usual bound. */
 const GRANTED_BYTES_MAX = 536_870_912;
 
 /** What all clients of a server together are allowed beyond the little that each of them has. */
-export class UnreadGrants {
+export class UnreadBudget {
   private granted = 0;
 
   constructor(private bytesMax = GRANTED_BYTES_MAX) {}
@@ -28,13 +28,13 @@ export class UnreadGrants {
     this.bytesMax = Math.min(this.bytesMax, bytes);
   }
 
-  take(bytes: number): boolean {
+  tryAcquire(bytes: number): boolean {
     if (this.granted + bytes > this.bytesMax) return false;
     this.granted += bytes;
     return true;
   }
 
-  giveBack(bytes: number): void {
+  release(bytes: number): void {
     this.granted -= bytes;
     invariant(this.granted >= 0, 'more bytes were given back than were granted', {
       granted: this.granted,
@@ -45,11 +45,11 @@ export class UnreadGrants {
 
 export class UnreadAllowance {
   private allowed: number;
-  private isLast = false;
+  private isFinalWait = false;
 
   constructor(
     private readonly limits: Pick<ConnectionLimits, 'replyBytesSoft' | 'replyBytesMax'>,
-    private readonly grants: UnreadGrants,
+    private readonly budget: UnreadBudget,
   ) {
     this.allowed = limits.replyBytesSoft;
   }
@@ -66,28 +66,28 @@ export class UnreadAllowance {
   }
 
   /** How long the client may take nothing before `grow` is called. */
-  get silenceMs(): number {
-    return this.isLast ? LAST_PAUSE_MS : PAUSE_MS;
+  get stallTimeoutMs(): number {
+    return this.isFinalWait ? FINAL_STALL_TIMEOUT_MS : STALL_TIMEOUT_MS;
   }
 
   /** Allows the client more. False when it has waited in vain. */
   grow(): boolean {
-    const next = Math.max(this.allowed, Math.min(this.allowed * GROWTH, this.limits.replyBytesMax));
+    const next = Math.max(this.allowed, Math.min(this.allowed * GROWTH_FACTOR, this.limits.replyBytesMax));
     const more = next - this.allowed;
-    if (more > 0 && this.grants.take(more)) {
+    if (more > 0 && this.budget.tryAcquire(more)) {
       this.allowed = next;
-      this.isLast = next === this.limits.replyBytesMax;
+      this.isFinalWait = next === this.limits.replyBytesMax;
       return true;
     }
-    const mayWait = !this.isLast;
-    this.isLast = true;
+    const mayWait = !this.isFinalWait;
+    this.isFinalWait = true;
     return mayWait;
   }
 
   /** Called when the client has read everything, or is gone. */
   reset(): void {
-    this.grants.giveBack(this.allowed - this.limits.replyBytesSoft);
+    this.budget.release(this.allowed - this.limits.replyBytesSoft);
     this.allowed = this.limits.replyBytesSoft;
-    this.isLast = false;
+    this.isFinalWait = false;
   }
 }

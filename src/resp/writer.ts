@@ -16,7 +16,7 @@ const ZERO = 48;
 const SMALL_NUMBER_MAX = 999_999_999;
 
 /** What the encoder writes to. */
-export type ReplySink = Pick<ReplyWriter, 'byte' | 'crlf' | 'head' | 'latin1' | 'raw' | 'text'>;
+export type ReplySink = Pick<ReplyWriter, 'byte' | 'crlf' | 'header' | 'latin1' | 'raw' | 'text'>;
 
 export class ReplyWriter {
   private slab: Buffer;
@@ -53,7 +53,7 @@ export class ReplyWriter {
   }
 
   /** `<marker><count>\r\n`; `count` is a safe integer. */
-  head(marker: number, count: number): void {
+  header(marker: number, count: number): void {
     this.reserve(32);
     this.slab[this.end++] = marker;
     if (count >= 0 && count <= SMALL_NUMBER_MAX) this.digits(count);
@@ -107,11 +107,11 @@ export class ReplyWriter {
   private digits(value: number): void {
     let scale = 1;
     while (scale * 10 <= value) scale *= 10;
-    let rest = value;
+    let remainder = value;
     while (scale >= 1) {
-      const digit = (rest / scale) | 0;
+      const digit = (remainder / scale) | 0;
       this.slab[this.end++] = ZERO + digit;
-      rest -= digit * scale;
+      remainder -= digit * scale;
       scale /= 10;
     }
   }
@@ -123,8 +123,8 @@ export class ReplyWriter {
   /** Moves the unfinished batch to a fresh slab: the old one may still be being sent. */
   private grow(count: number): void {
     const pending = this.end - this.start;
-    const wanted = pending + count;
-    const slab = Buffer.allocUnsafeSlow(wanted <= this.slabBytes / 2 ? this.slabBytes : wanted * 2);
+    const needed = pending + count;
+    const slab = Buffer.allocUnsafeSlow(needed <= this.slabBytes / 2 ? this.slabBytes : needed * 2);
     this.slab.copy(slab, 0, this.start, this.end);
     this.slab = slab;
     this.start = 0;

@@ -17,7 +17,14 @@ import { readFileSync } from 'node:fs';
 import type { Command } from 'commander';
 import { isMap, isScalar, LineCounter, parseDocument } from 'yaml';
 import { z } from 'zod';
-import { decodeText, filledPath, isText, plainBlanks, readSecretFile, sizeOf } from './config-parsing.js';
+import {
+  decodeText,
+  expandPath,
+  isValidText,
+  normalizeWhitespace,
+  parseSize,
+  readSecretFile,
+} from './config-parsing.js';
 
 /** An error of one line for the person who wrote the setting. */
 export class ConfigError extends Error {
@@ -37,7 +44,7 @@ export interface ConfigSources {
 }
 
 /** What JSON Schema says of a key: enough to read text, to complain and to describe. */
-interface KeyFacts {
+interface KeyInfo {
   readonly type?: string;
   readonly enum?: readonly string[];
   readonly minimum?: number;
@@ -49,9 +56,9 @@ interface KeyFacts {
 }
 
 /** The text of each value, by the file's own name of its key, and where it stands. */
-type Written = ReadonlyMap<string, Given>;
+type FileValues = ReadonlyMap<string, RawValue>;
 
-interface Given {
+interface RawValue {
   readonly value: unknown;
   /** Where it came from, for messages. */
   readonly from: string;
@@ -70,74 +77,76 @@ export function loadConfig<Schema extends z.ZodObject>(
 ): z.output<Schema> {
   const file = readConfigFile(schema, sources);
   const values: Record<string, unknown> = {};
-  for (const key of keysOf(schema)) {
-    const facts = factsOf(schema, key);
-    const given = facts.secret ? givenSecret(key, sources, file) : givenPlain(key, sources, file, facts);
-    if (given) values[key] = checked(schema, key, facts, given);
+  for (const key of settableKeys(schema)) {
+    const info = keyInfo(schema, key);
+    const given = info.secret
+      ? findSecretValue(key, sources, file)
+      : findPlainValue(key, sources, file, info);
+    if (given) values[key] = parseAndValidate(schema, key, info, given);
     if (given?.secretFile && `${key}File` in schema.shape) values[`${key}File`] = given.secretFile;
   }
   for (const [key, bound] of Object.entries(boundedDefaults.get(schema)?.upperBounds(values) ?? {}))
-    values[key] ??= Math.min(bound, factsOf(schema, key).default as number);
+    values[key] ??= Math.min(bound, keyInfo(schema, key).default as number);
   const parsed = schema.safeParse(values);
   if (parsed.success) return parsed.data;
   const issue = parsed.error.issues[0]!;
-  const key = issue.path[0] === undefined ? 'the settings' : kebab(String(issue.path[0]));
+  const key = issue.path[0] === undefined ? 'the settings' : toKebabCase(String(issue.path[0]));
   const isMissing = issue.code === 'invalid_type' && !(String(issue.path[0]) in values);
   throw new ConfigError(
-    isMissing ? `${key} is required (${waysToSet(String(issue.path[0]))})` : `${key}: ${issue.message}`,
+    isMissing ? `${key} is required (${howToSet(String(issue.path[0]))})` : `${key}: ${issue.message}`,
   );
 }
 
 /** Adds `--config` and one option for each key of the schema. */
 export function addConfigOptions(command: Command, schema: z.ZodObject): Command {
   command.option('--config <file>', 'YAML file with the settings below');
-  for (const key of keysOf(schema)) {
-    const facts = factsOf(schema, key);
-    const name = facts.secret ? `${kebab(key)}-file` : kebab(key);
+  for (const key of settableKeys(schema)) {
+    const info = keyInfo(schema, key);
+    const name = info.secret ? `${toKebabCase(key)}-file` : toKebabCase(key);
     // A boolean may stand alone; text is checked by loadConfig, with the other sources.
-    const placeholder = facts.type === 'boolean' ? '[true|false]' : `<${placeholderOf(key, facts)}>`;
+    const placeholder = info.type === 'boolean' ? '[true|false]' : `<${helpPlaceholder(key, info)}>`;
     const flag = `--${name} ${placeholder}`;
-    if (facts.type === 'array') command.option(flag, describe(facts), collect);
-    else command.option(flag, describe(facts));
+    if (info.type === 'array') command.option(flag, describe(info), collectListOption);
+    else command.option(flag, describe(info));
   }
   return command;
 }
 
 /** Reads an option that is a list. Its items may also be given one at a time: `--pm a:9300 --pm b:9300`. */
-export function collect(text: string, before: readonly string[] = []): readonly string[] {
-  return [...before, ...itemsOf(text)];
+export function collectListOption(text: string, before: readonly string[] = []): readonly string[] {
+  return [...before, ...splitList(text)];
 }
 
 /** Neither addresses nor names hold blanks. */
-function itemsOf(text: string): readonly string[] {
+function splitList(text: string): readonly string[] {
   return text.split(/[\s,]+/).filter((item) => item !== '');
 }
 
 /** What can be set. A secret's file is the secret's own way to be set, also where the schema wants to know which file it was. */
-function keysOf(schema: z.ZodObject): readonly string[] {
+function settableKeys(schema: z.ZodObject): readonly string[] {
   const keys = Object.keys(schema.shape);
   return keys.filter((key) => !(key.endsWith('File') && keys.includes(key.slice(0, -'File'.length))));
 }
 
-export function kebab(key: string): string {
+export function toKebabCase(key: string): string {
   return key.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
 }
 
 export function environmentName(key: string): string {
-  return `TALUS_${kebab(key).replaceAll('-', '_').toUpperCase()}`;
+  return `TALUS_${toKebabCase(key).replaceAll('-', '_').toUpperCase()}`;
 }
 
-function readConfigFile(schema: z.ZodObject, sources: ConfigSources): Written {
+function readConfigFile(schema: z.ZodObject, sources: ConfigSources): FileValues {
   const { file: path, text } = sources;
   if (path === undefined) return new Map();
-  const written = writtenIn(path, plainBlanks(text ?? readText(path)));
-  const known = Object.keys(schema.shape).map((key) => (factsOf(schema, key).secret ? `${key}File` : key));
-  for (const name of written.keys()) refuseUnknown(path, name, known.map(kebab), schema);
-  return written;
+  const fileValues = parseYaml(path, normalizeWhitespace(text ?? readText(path)));
+  const known = Object.keys(schema.shape).map((key) => (keyInfo(schema, key).secret ? `${key}File` : key));
+  for (const name of fileValues.keys()) rejectUnknownKey(path, name, known.map(toKebabCase), schema);
+  return fileValues;
 }
 
 /** All values are texts, as those of flags: YAML would make 1.1 of a zone that is called 1.10. */
-function writtenIn(path: string, text: string): Written {
+function parseYaml(path: string, text: string): FileValues {
   const lineCounter = new LineCounter();
   const document = parseDocument(text, { schema: 'failsafe', customTags: ['null'], lineCounter });
   const [error] = document.errors;
@@ -160,46 +169,46 @@ function writtenIn(path: string, text: string): Written {
   );
 }
 
-function refuseUnknown(path: string, name: string, known: readonly string[], schema: z.ZodObject): void {
+function rejectUnknownKey(path: string, name: string, known: readonly string[], schema: z.ZodObject): void {
   if (known.includes(name)) return;
-  const secret = Object.keys(schema.shape).find((key) => kebab(key) === name);
+  const secret = Object.keys(schema.shape).find((key) => toKebabCase(key) === name);
   if (secret)
-    throw new ConfigError(`${path}: ${name} is a secret and is not written here: ${waysToSet(secret, true)}`);
+    throw new ConfigError(`${path}: ${name} is a secret and is not written here: ${howToSet(secret, true)}`);
   const nearest = [...known].sort((a, b) => editDistance(a, name) - editDistance(b, name))[0];
   throw new ConfigError(`${path}: unknown key ${name}${nearest ? `, did you mean ${nearest}?` : ''}`);
 }
 
 const SERVICE_LINK = /^(tcp|udp|sctp):\/\//;
 
-function givenPlain(
+function findPlainValue(
   key: string,
   sources: ConfigSources,
-  file: Written,
-  facts: KeyFacts = {},
-): Given | undefined {
+  file: FileValues,
+  info: KeyInfo = {},
+): RawValue | undefined {
   const flag = sources.flags?.[key];
   // A list goes on as it was typed, which is how messages show it.
   if (flag !== undefined)
-    return { value: Array.isArray(flag) ? flag.join(',') : flag, from: `--${kebab(key)}` };
+    return { value: Array.isArray(flag) ? flag.join(',') : flag, from: `--${toKebabCase(key)}` };
   const name = environmentName(key);
   const variable = sources.env?.[name];
-  if (variable !== undefined && facts.type === 'integer' && SERVICE_LINK.test(variable))
+  if (variable !== undefined && info.type === 'integer' && SERVICE_LINK.test(variable))
     sources.note?.(`${name}=${variable} is passed over: Kubernetes sets it for a Service of that name`);
   else if (variable !== undefined) return { value: variable, from: name };
-  return file.get(kebab(key));
+  return file.get(toKebabCase(key));
 }
 
-function givenSecret(key: string, sources: ConfigSources, file: Written): Given | undefined {
+function findSecretValue(key: string, sources: ConfigSources, file: FileValues): RawValue | undefined {
   const variable = environmentName(key);
-  const path = givenPlain(`${key}File`, sources, file);
+  const path = findPlainValue(`${key}File`, sources, file);
   const inEnvironment = sources.env?.[variable];
   const flagWins = path?.from.startsWith('--') ?? false;
   // A file of variables may have come from Windows.
   if (inEnvironment !== undefined && !flagWins)
     return { value: inEnvironment.replace(/\r$/, ''), from: variable };
   if (path === undefined) return undefined;
-  const secretFile = pathOf(`${key}File`, path);
-  const secret = reading(secretFile, () => readSecretFile(secretFile));
+  const secretFile = parsePath(`${key}File`, path);
+  const secret = withReadError(secretFile, () => readSecretFile(secretFile));
   // No token holds blanks, and a password may.
   if (key.endsWith('Token')) return { value: secret.trim(), from: secretFile, secretFile };
   if (secret !== secret.trim())
@@ -208,40 +217,42 @@ function givenSecret(key: string, sources: ConfigSources, file: Written): Given 
 }
 
 /** With what a shell would have filled in; refused like any wrong value when there is more. */
-function pathOf(key: string, { value, from }: Given): string {
+function parsePath(key: string, { value, from }: RawValue): string {
   try {
-    return filledPath(String(value));
-  } catch (why) {
+    return expandPath(String(value));
+  } catch (error) {
     throw new ConfigError(
-      `${kebab(key)} (from ${from}): ${JSON.stringify(value)} is not valid, expected ${(why as Error).message}`,
+      `${toKebabCase(key)} (from ${from}): ${JSON.stringify(value)} is not valid, expected ${(error as Error).message}`,
     );
   }
 }
 
-function checked(schema: z.ZodObject, key: string, facts: KeyFacts, given: Given): unknown {
-  const value = typeof given.value === 'string' ? fromText(key, given, facts) : given.value;
+function parseAndValidate(schema: z.ZodObject, key: string, info: KeyInfo, given: RawValue): unknown {
+  const value = typeof given.value === 'string' ? coerceText(key, given, info) : given.value;
   const field = schema.shape[key] as z.ZodType;
   const parsed = field.safeParse(value);
-  if (parsed.success && isText(given.value)) return value;
-  const shown = facts.secret ? 'its value' : JSON.stringify(given.value);
+  if (parsed.success && isValidText(given.value)) return value;
+  const displayValue = info.secret ? 'its value' : JSON.stringify(given.value);
   // In a list a single item is wrong, and only its own rule can say why.
-  const rule = Array.isArray(value) ? undefined : expectation(facts);
+  const rule = Array.isArray(value) ? undefined : describeExpected(info);
   const isMissing = given.value === null || given.value === '';
-  const broken = parsed.success ? 'text in UTF-8' : (rule ?? parsed.error.issues[0]!.message);
-  const expected = isMissing && rule === undefined ? 'a value' : broken;
-  throw new ConfigError(`${kebab(key)} (from ${given.from}): ${shown} is not valid, expected ${expected}`);
+  const violated = parsed.success ? 'text in UTF-8' : (rule ?? parsed.error.issues[0]!.message);
+  const expected = isMissing && rule === undefined ? 'a value' : violated;
+  throw new ConfigError(
+    `${toKebabCase(key)} (from ${given.from}): ${displayValue} is not valid, expected ${expected}`,
+  );
 }
 
 /** Read as the schema's type when it looks like it, and left to be refused when not. */
-function fromText(key: string, given: Given, facts: KeyFacts): unknown {
-  if (facts.secret) return given.value;
+function coerceText(key: string, given: RawValue, info: KeyInfo): unknown {
+  if (info.secret) return given.value;
   const text = String(given.value).trim();
-  const isNumber = facts.type === 'integer' || facts.type === 'number';
+  const isNumber = info.type === 'integer' || info.type === 'number';
   if (isNumber && /^[-+]?[\d.]/.test(text) && !Number.isNaN(Number(text))) return Number(text);
-  if (facts.unit === 'bytes') return sizeOf(text) ?? text;
-  if (facts.type === 'boolean') return BOOLEANS[text.toLowerCase()] ?? text;
-  if (facts.type === 'array') return itemsOf(text);
-  return /(Dir|File)$/.test(key) ? pathOf(key, { ...given, value: text }) : text;
+  if (info.unit === 'bytes') return parseSize(text) ?? text;
+  if (info.type === 'boolean') return BOOLEANS[text.toLowerCase()] ?? text;
+  if (info.type === 'array') return splitList(text);
+  return /(Dir|File)$/.test(key) ? parsePath(key, { ...given, value: text }) : text;
 }
 
 const BOOLEANS: Readonly<Record<string, boolean>> = {
@@ -249,49 +260,49 @@ const BOOLEANS: Readonly<Record<string, boolean>> = {
   ...{ false: false, no: false, off: false },
 };
 
-function factsOf(schema: z.ZodObject, key: string): KeyFacts {
-  return z.toJSONSchema(schema.shape[key] as z.ZodType, { io: 'input', unrepresentable: 'any' }) as KeyFacts;
+function keyInfo(schema: z.ZodObject, key: string): KeyInfo {
+  return z.toJSONSchema(schema.shape[key] as z.ZodType, { io: 'input', unrepresentable: 'any' }) as KeyInfo;
 }
 
 /** Undefined when only the schema's own message can tell. */
-function expectation(facts: KeyFacts): string | undefined {
-  if (facts.enum) return `one of ${facts.enum.join(', ')}`;
-  if (facts.type === 'boolean') return 'true or false';
-  if (facts.type === 'array') return 'a list';
-  if (facts.type !== 'integer' && facts.type !== 'number') return undefined;
-  const ofBytes = facts.unit === 'bytes' ? 'a size in bytes, or one like 64mb' : undefined;
-  const noun = ofBytes ?? (facts.type === 'integer' ? 'an integer' : 'a number');
-  const { minimum, maximum } = facts;
+function describeExpected(info: KeyInfo): string | undefined {
+  if (info.enum) return `one of ${info.enum.join(', ')}`;
+  if (info.type === 'boolean') return 'true or false';
+  if (info.type === 'array') return 'a list';
+  if (info.type !== 'integer' && info.type !== 'number') return undefined;
+  const sizeNoun = info.unit === 'bytes' ? 'a size in bytes, or one like 64mb' : undefined;
+  const noun = sizeNoun ?? (info.type === 'integer' ? 'an integer' : 'a number');
+  const { minimum, maximum } = info;
   const isUnbounded = maximum === undefined || maximum === Number.MAX_SAFE_INTEGER;
   if (minimum !== undefined && !isUnbounded) return `${noun} from ${minimum} to ${maximum}`;
   return minimum === undefined ? noun : `${noun}, at least ${minimum}`;
 }
 
-function describe(facts: KeyFacts): string {
-  const fallback = [facts.default ?? ''].flat().join(',');
-  const secret = facts.secret ? 'file that holds: ' : '';
-  return `${secret}${facts.description ?? ''}${fallback === '' ? '' : ` (default ${fallback})`}`;
+function describe(info: KeyInfo): string {
+  const fallback = [info.default ?? ''].flat().join(',');
+  const secret = info.secret ? 'file that holds: ' : '';
+  return `${secret}${info.description ?? ''}${fallback === '' ? '' : ` (default ${fallback})`}`;
 }
 
-function placeholderOf(key: string, facts: KeyFacts): string {
-  if (facts.secret || key.endsWith('File')) return 'file';
+function helpPlaceholder(key: string, info: KeyInfo): string {
+  if (info.secret || key.endsWith('File')) return 'file';
   if (key.endsWith('Dir')) return 'folder';
-  if (facts.enum) return facts.enum.join('|');
-  if (facts.unit === 'bytes') return 'size';
-  if (facts.type === 'integer' || facts.type === 'number') return 'number';
-  return facts.type === 'array' ? 'a,b,...' : 'text';
+  if (info.enum) return info.enum.join('|');
+  if (info.unit === 'bytes') return 'size';
+  if (info.type === 'integer' || info.type === 'number') return 'number';
+  return info.type === 'array' ? 'a,b,...' : 'text';
 }
 
-function waysToSet(key: string, isSecret = false): string {
-  if (isSecret) return `use ${kebab(key)}-file or ${environmentName(key)}`;
-  return `--${kebab(key)}, ${environmentName(key)} or the key in the --config file`;
+function howToSet(key: string, isSecret = false): string {
+  if (isSecret) return `use ${toKebabCase(key)}-file or ${environmentName(key)}`;
+  return `--${toKebabCase(key)}, ${environmentName(key)} or the key in the --config file`;
 }
 
 function readText(path: string): string {
-  return reading(path, () => decodeText(readFileSync(path)));
+  return withReadError(path, () => decodeText(readFileSync(path)));
 }
 
-function reading(path: string, read: () => string): string {
+function withReadError(path: string, read: () => string): string {
   try {
     return read();
   } catch (error) {

@@ -13,15 +13,15 @@ import { createServer, type Server } from 'node:net';
 import { join } from 'node:path';
 
 /** Answers how to give it back. Rejects with one line when a live process has it. */
-export async function lockFolder(folder: string): Promise<() => Promise<void>> {
+export async function lockDirectory(directory: string): Promise<() => Promise<void>> {
   if (process.platform !== 'linux') return async () => {};
-  const { dev, ino } = await stat(folder, { bigint: true });
+  const { dev, ino } = await stat(directory, { bigint: true });
   const server = createServer((socket) => socket.destroy());
   try {
     await listen(server, `\0talus/${dev}/${ino}`);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'EADDRINUSE')
-      throw new Error(`data-dir ${folder} is in use by ${holderOf(folder)}`);
+      throw new Error(`data-dir ${directory} is in use by ${describeHolder(directory)}`);
     // A sandbox without such sockets has LevelDB's lock.
     return async () => {};
   }
@@ -29,12 +29,12 @@ export async function lockFolder(folder: string): Promise<() => Promise<void>> {
 }
 
 /** For those who want to write nothing before they know. A folder that isn't there is nobody's. */
-export async function refuseLiveOwner(folder: string): Promise<void> {
-  const isThere = await stat(folder).then(
-    (found) => found.isDirectory(),
+export async function rejectIfDirectoryLocked(directory: string): Promise<void> {
+  const exists = await stat(directory).then(
+    (stats) => stats.isDirectory(),
     () => false,
   );
-  if (isThere) await (await lockFolder(folder))();
+  if (exists) await (await lockDirectory(directory))();
 }
 
 function listen(server: Server, path: string): Promise<void> {
@@ -47,9 +47,9 @@ function listen(server: Server, path: string): Promise<void> {
   });
 }
 
-function holderOf(folder: string): string {
+function describeHolder(directory: string): string {
   try {
-    return `process ${Number(readFileSync(join(folder, 'pid'), 'utf8'))}`;
+    return `process ${Number(readFileSync(join(directory, 'pid'), 'utf8'))}`;
   } catch {
     return 'another process';
   }

@@ -8,25 +8,25 @@ import { chmod, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isMainThread } from 'node:worker_threads';
 
-const OTHERS = 0o077;
-const OWN_NAMES =
+const GROUP_AND_OTHER_BITS = 0o077;
+const TALUS_FILE_NAMES =
   /^(pid|log|metadata|binlog|engine[-.\w]*|(identity|boot|topology|registration|damage|binlog-bounds)\.json|(node|pm)\.yaml)$/;
 
 /** What this process creates from now on is its user's alone. */
-export function createPrivately(): void {
+export function setPrivateUmask(): void {
   // A thread may not choose that for the process.
-  if (isMainThread) process.umask(OTHERS);
+  if (isMainThread) process.umask(GROUP_AND_OTHER_BITS);
 }
 
-export async function closeToOthers(folder: string): Promise<void> {
-  const names = await readdir(folder);
-  const own = names.filter((name) => OWN_NAMES.test(name)).map((name) => join(folder, name));
-  const paths = own.length === names.length ? [folder, ...own] : own;
-  for (const path of paths) await takeRights(path);
+export async function restrictToOwner(directory: string): Promise<void> {
+  const names = await readdir(directory);
+  const talusFiles = names.filter((name) => TALUS_FILE_NAMES.test(name)).map((name) => join(directory, name));
+  const paths = talusFiles.length === names.length ? [directory, ...talusFiles] : talusFiles;
+  for (const path of paths) await removeGroupAndOtherAccess(path);
 }
 
-async function takeRights(path: string): Promise<void> {
+async function removeGroupAndOtherAccess(path: string): Promise<void> {
   const { mode } = await stat(path);
   // Another user's, such as a volume's root: its rights are not ours to change.
-  if ((mode & OTHERS) !== 0) await chmod(path, mode & 0o7700).catch(() => {});
+  if ((mode & GROUP_AND_OTHER_BITS) !== 0) await chmod(path, mode & 0o7700).catch(() => {});
 }

@@ -18,7 +18,7 @@ export interface Env {
    * `monotonicMs` as it was last read in this turn of the event loop, or as it is now: a clock may cost as much as a small read does else.
    * For when something began; never for what must still hold, like a lease.
    */
-  latelyMs(): number;
+  cachedMonotonicMs(): number;
   /** Milliseconds since the epoch, fractional; may jump. For dates: stamps, expiries of keys and certificates, deadlines of gRPC calls. */
   wallMs(): number;
   /** Runs once, not before `delayMs` from now. */
@@ -26,7 +26,7 @@ export interface Env {
   /** Runs after what is already queued in this turn of the event loop: the place to batch what came together. */
   defer(run: () => void): void;
   /** How long the event loop has been in its present turn, from when this was first asked in it. */
-  turnMs(): number;
+  loopIterationMs(): number;
   readonly random: Random;
   readonly log: Log;
 }
@@ -50,14 +50,14 @@ export const silentLog: Log = {
  * What one turn of the event loop may take, all its users together. Who finds it used up goes on in the next turn, so that
  * heartbeats, votes and other clients' requests have theirs in between.
  */
-export const TURN_BUDGET_MS = 5;
+export const LOOP_BUDGET_MS = 5;
 
-export function isTurnSpent(env: Pick<Env, 'turnMs'>): boolean {
-  return env.turnMs() >= TURN_BUDGET_MS;
+export function isLoopBudgetSpent(env: Pick<Env, 'loopIterationMs'>): boolean {
+  return env.loopIterationMs() >= LOOP_BUDGET_MS;
 }
 
 /** Resolves when the event loop has had its turn. */
-export function nextTurn(env: Pick<Env, 'defer'>): Promise<void> {
+export function yieldToEventLoop(env: Pick<Env, 'defer'>): Promise<void> {
   return new Promise((resolve) => env.defer(resolve));
 }
 

@@ -8,19 +8,19 @@ import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setLogger } from '@grpc/grpc-js';
 import { destination, type Logger, pino } from 'pino';
-import { lockFolder } from './directory-lock.js';
-import { closeToOthers, createPrivately } from './directory-permissions.js';
+import { lockDirectory } from './directory-lock.js';
+import { restrictToOwner, setPrivateUmask } from './directory-permissions.js';
 import type { Log } from './env.js';
 import { LOG_BUFFER_BYTES_MAX, limitLog } from './log-rotation.js';
 
-export interface ProcessFolder {
+export interface ProcessDirectory {
   readonly log: Log;
-  readonly setLogLevel: (level: ProcessFolderOptions['logLevel']) => void;
+  readonly setLogLevel: (level: ProcessDirectoryOptions['logLevel']) => void;
   /** Writes what is buffered and removes the pid file. */
   close(): Promise<void>;
 }
 
-export interface ProcessFolderOptions {
+export interface ProcessDirectoryOptions {
   readonly dataDir: string;
   readonly process: string;
   readonly logTo: 'file' | 'stderr';
@@ -28,25 +28,25 @@ export interface ProcessFolderOptions {
 }
 
 /** Makes the folder, refuses one that another live process holds, and opens the log. SIGHUP reopens the log file, for log rotation. */
-export async function openProcessFolder(options: ProcessFolderOptions): Promise<ProcessFolder> {
+export async function openProcessDirectory(options: ProcessDirectoryOptions): Promise<ProcessDirectory> {
   const { dataDir } = options;
-  createPrivately();
+  setPrivateUmask();
   await checkWritable(dataDir);
-  const unlock = await lockFolder(dataDir);
-  await closeToOthers(dataDir);
+  const unlock = await lockDirectory(dataDir);
+  await restrictToOwner(dataDir);
   const pidFile = join(dataDir, 'pid');
   const target = options.logTo === 'file' ? join(dataDir, 'log') : 2;
-  const lines = destination({ dest: target, sync: true, append: true, maxLength: LOG_BUFFER_BYTES_MAX });
-  limitLog(lines, target === 2 ? undefined : target);
+  const logStream = destination({ dest: target, sync: true, append: true, maxLength: LOG_BUFFER_BYTES_MAX });
+  limitLog(logStream, target === 2 ? undefined : target);
   // A log that can't be written, for want of room most of all, must not stop what it tells of.
-  lines.on('error', () => {});
-  const logger = pino({ level: options.logLevel, base: { process: options.process } }, lines);
-  const log = logOf(logger);
+  logStream.on('error', () => {});
+  const logger = pino({ level: options.logLevel, base: { process: options.process } }, logStream);
+  const log = toLog(logger);
   // grpc-js would write to stderr what we report ourselves.
   setLogger({ error: (...words: readonly unknown[]) => log.warn('grpc', { words: words.map(String) }) });
   const reopenLog = (): void => {
     try {
-      lines.reopen();
+      logStream.reopen();
       log.info('log file reopened');
     } catch (error) {
       log.warn('failed to reopen the log file; logging continues in the old file', { why: String(error) });
@@ -68,7 +68,7 @@ export async function openProcessFolder(options: ProcessFolderOptions): Promise<
   };
 }
 
-const SAME_SIGNAL_MS = 300;
+const DUPLICATE_SIGNAL_MS = 300;
 
 /**
  * Resolves at the first SIGTERM, or at SIGINT unless a parent stops this process. A second signal ends the process at once. Call it once per
@@ -76,13 +76,13 @@ const SAME_SIGNAL_MS = 300;
  *
  * A server survives SIGHUP, which log rotation sends. A launcher passes `stopOnHangup`, so that its cluster ends when its terminal closes.
  */
-export function stopSignal({ stopOnHangup = false } = {}): Promise<void> {
+export function waitForStopSignal({ stopOnHangup = false } = {}): Promise<void> {
   return new Promise((resolve) => {
-    let askedAtMs = 0;
+    let firstSignalAtMs = 0;
     const stop = (): void => {
       // A Ctrl-C comes from the terminal, and at the same moment from npm.
-      if (askedAtMs !== 0 && Date.now() - askedAtMs > SAME_SIGNAL_MS) process.exit(1);
-      askedAtMs ||= Date.now();
+      if (firstSignalAtMs !== 0 && Date.now() - firstSignalAtMs > DUPLICATE_SIGNAL_MS) process.exit(1);
+      firstSignalAtMs ||= Date.now();
       resolve();
     };
     process.on('SIGTERM', stop);
@@ -92,11 +92,11 @@ export function stopSignal({ stopOnHangup = false } = {}): Promise<void> {
     process.on('SIGHUP', stopOnHangup ? stop : () => {});
     // And end with it, however that one ended; which is no second word where it has told them before.
     if (process.env.TALUS_STOP_WITH_STDIN === '1')
-      process.stdin.on('end', () => askedAtMs !== 0 || stop()).resume();
+      process.stdin.on('end', () => firstSignalAtMs !== 0 || stop()).resume();
   });
 }
 
-function logOf(logger: Logger): Log {
+function toLog(logger: Logger): Log {
   return {
     debug: (message, fields) => logger.debug(fields ?? {}, message),
     info: (message, fields) => logger.info(fields ?? {}, message),
@@ -105,15 +105,15 @@ function logOf(logger: Logger): Log {
   };
 }
 
-async function checkWritable(folder: string): Promise<void> {
+async function checkWritable(directory: string): Promise<void> {
   try {
-    await mkdir(folder, { recursive: true });
-    const probe = join(folder, '.writable');
+    await mkdir(directory, { recursive: true });
+    const probe = join(directory, '.writable');
     await writeFile(probe, '');
     await rm(probe);
   } catch (error) {
     throw new Error(
-      `data-dir ${folder} cannot be written: ${(error as NodeJS.ErrnoException).code ?? String(error)}`,
+      `data-dir ${directory} cannot be written: ${(error as NodeJS.ErrnoException).code ?? String(error)}`,
     );
   }
 }

@@ -13,7 +13,7 @@ export interface Random {
 }
 
 /** A generator that depends on the given numbers only; each part is taken as 32 bits. */
-export function seededRandom(...parts: readonly number[]): Random {
+export function seededRandom(...seeds: readonly number[]): Random {
   let mix = 0x9e3779b9;
   const next = (): number => {
     mix = (mix + 0x9e3779b9) | 0;
@@ -22,10 +22,10 @@ export function seededRandom(...parts: readonly number[]): Random {
     z = Math.imul(z ^ (z >>> 13), 0xc2b2ae35);
     return z ^ (z >>> 16);
   };
-  for (const part of parts) {
-    mix = (mix ^ (part | 0)) | 0;
+  for (const seed of seeds) {
+    mix = (mix ^ (seed | 0)) | 0;
     next();
-    mix = (mix ^ Math.floor(part / 4294967296)) | 0;
+    mix = (mix ^ Math.floor(seed / 4294967296)) | 0;
     mix = next();
   }
   let a = next();

@@ -14,27 +14,27 @@ export interface MachineClocks {
   /** Counts sleep; coarse, and dearer than the others. */
   uptimeMs(): number;
   /** Less is no sleep: clocks are adjusted, and the uptime is told in steps. What is missed is missed by leases, too. */
-  readonly sleepMsMin: number;
+  readonly suspendMsMin: number;
 }
 
 /** Two clocks that were read further apart are no pair: the process may have lost its core between them, which is no sleep. */
-const PAIR_MS = 1;
+const READING_GAP_MS_MAX = 1;
 const READINGS_MAX = 10;
 
-export function sleepCountingClock(clocks: MachineClocks): () => number {
-  const { awakeMs, wallMs, sleepMsMin } = clocks;
+export function suspendAwareClock(clocks: MachineClocks): () => number {
+  const { awakeMs, wallMs, suspendMsMin } = clocks;
   const uptimeLeadMs = readUptimeLead(clocks);
   let wallLeadMs = wallMs() - awakeMs();
-  let sleptMs = 0;
+  let suspendedMs = 0;
   return () => {
     const nowMs = awakeMs();
     const leadMs = wallMs() - nowMs;
-    if (Math.abs(leadMs - wallLeadMs) >= sleepMsMin) {
+    if (Math.abs(leadMs - wallLeadMs) >= suspendMsMin) {
       wallLeadMs = leadMs;
-      const countedMs = readUptimeLead(clocks) - uptimeLeadMs;
-      if (countedMs - sleptMs >= sleepMsMin) sleptMs = countedMs;
+      const measuredMs = readUptimeLead(clocks) - uptimeLeadMs;
+      if (measuredMs - suspendedMs >= suspendMsMin) suspendedMs = measuredMs;
     }
-    return nowMs + sleptMs;
+    return nowMs + suspendedMs;
   };
 }
 
@@ -43,7 +43,7 @@ function readUptimeLead({ awakeMs, uptimeMs }: MachineClocks): number {
   for (let reading = 0; reading < READINGS_MAX; reading++) {
     const beforeMs = awakeMs();
     leadMs = uptimeMs() - beforeMs;
-    if (awakeMs() - beforeMs <= PAIR_MS) break;
+    if (awakeMs() - beforeMs <= READING_GAP_MS_MAX) break;
   }
   return leadMs;
 }

@@ -8,67 +8,67 @@ import { uptime } from 'node:os';
 import { performance } from 'node:perf_hooks';
 import type { Env, Log } from './env.js';
 import type { Random } from './random.js';
-import { sleepCountingClock } from './suspend-aware-clock.js';
+import { suspendAwareClock } from './suspend-aware-clock.js';
 
-let newestMs = 0;
+let lastReadMs = 0;
 /** When the event loop's present turn was first asked for its length, by the same clock. */
-let turnBeganMs: number | undefined;
+let iterationStartMs: number | undefined;
 
 /** Stands still while the machine sleeps: for figures that are taken with each request, since it costs half as much as `monotonicMs`. */
 export const awakeMs = (): number => {
-  newestMs = performance.now();
-  return newestMs;
+  lastReadMs = performance.now();
+  return lastReadMs;
 };
 
-/** What `latelyMs` is to `monotonicMs`. */
-export const latelyAwakeMs = (): number => (turnBeganMs === undefined ? awakeMs() : newestMs);
+/** What `cachedMonotonicMs` is to `monotonicMs`. */
+export const cachedAwakeMs = (): number => (iterationStartMs === undefined ? awakeMs() : lastReadMs);
 
 /** One for the process: all that is timed by it must agree. */
-const sleepCountingMs = sleepCountingClock({
+const suspendAwareMs = suspendAwareClock({
   awakeMs,
   wallMs: () => Date.now(),
   uptimeMs: () => uptime() * 1000,
   // Linux tells its uptime in steps of 10 ms, others in seconds. A lease has 60 ms to spare (a fifth of it).
-  sleepMsMin: process.platform === 'linux' ? 25 : 1000,
+  suspendMsMin: process.platform === 'linux' ? 25 : 1000,
 });
 
 /** Time that the machine has slept: the difference to `awakeMs`. */
-let sleptMs = 0;
+let suspendedMs = 0;
 
 function monotonicMs(): number {
-  const nowMs = sleepCountingMs();
-  sleptMs = nowMs - newestMs;
+  const nowMs = suspendAwareMs();
+  suspendedMs = nowMs - lastReadMs;
   return nowMs;
 }
 
 export function systemEnv(log: Log): Env {
   return {
     monotonicMs,
-    latelyMs: () => (turnBeganMs === undefined ? monotonicMs() : newestMs + sleptMs),
+    cachedMonotonicMs: () => (iterationStartMs === undefined ? monotonicMs() : lastReadMs + suspendedMs),
     wallMs: () => Date.now(),
     after: (delayMs, run) => {
       const timer = setTimeout(run, delayMs);
       return { cancel: () => clearTimeout(timer) };
     },
     defer: (run) => void setImmediate(run),
-    turnMs,
+    loopIterationMs,
     random: systemRandom(),
     log,
   };
 }
 
 /** A turn ends when the event loop comes to its immediates: these run once in each round. */
-function turnMs(): number {
+function loopIterationMs(): number {
   const nowMs = awakeMs();
-  if (turnBeganMs === undefined) {
-    turnBeganMs = nowMs;
-    setImmediate(endTurn);
+  if (iterationStartMs === undefined) {
+    iterationStartMs = nowMs;
+    setImmediate(endIteration);
   }
-  return nowMs - turnBeganMs;
+  return nowMs - iterationStartMs;
 }
 
-function endTurn(): void {
-  turnBeganMs = undefined;
+function endIteration(): void {
+  iterationStartMs = undefined;
 }
 
 const POOL_BYTES = 4096;

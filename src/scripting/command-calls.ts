@@ -10,25 +10,25 @@
 import { SCRIPT_LEVEL_CHECK_LEVEL } from '../cluster/features.js';
 import { type Args, CommandError } from '../commands/core/command-spec.js';
 import {
-  findRow,
-  gate,
   isRead,
   isWrite,
+  lookupCommand,
   mayReplicate,
   type Request,
-  refusal,
+  resolveCommand,
+  validateRequest,
 } from '../commands/core/command-table.js';
 import { SYNTAX_ERROR } from '../commands/core/errors.js';
 import { requiredLevel } from '../commands/core/feature-levels.js';
-import { followEvents } from '../commands/keys/keyspace-events.js';
-import type { ScriptEngine, ScriptPlace } from '../commands/scripts/script-engine.js';
+import { recordKeyspaceEvents } from '../commands/keys/keyspace-events.js';
+import type { ScriptEngine, ScriptEnvironment } from '../commands/scripts/script-engine.js';
 import { error, type Reply } from '../resp/reply.js';
 import { PageFault, type PageNeed, type ReadContext } from '../slot/model/txn.js';
 import { InvariantError } from '../util/assert.js';
 import { pushAll } from '../util/lists.js';
 import { scriptCalls } from './call-observer.js';
-import { answerAlike, argumentsInScripts, refusedInScripts } from './command-differences.js';
-import type { Surroundings } from './lua-host.js';
+import { deterministicReply, rejectionInScript, rewriteArgsForScript } from './command-differences.js';
+import type { CommandExecutor } from './lua-host.js';
 
 const UNKNOWN = error('ERR Unknown Redis command called from script');
 const WRONG_ARITY = error('ERR Wrong number of args calling Redis command from script');
@@ -36,55 +36,55 @@ const NOT_ALLOWED = error('ERR This Redis command is not allowed from script');
 const READ_ONLY = error('ERR Write commands are not allowed from read-only scripts.');
 
 /** Most commands of one run that may run without what they need. Then that is loaded, whatever the script would do next. */
-const BLIND_CALLS_MAX = 1000;
+const SPECULATIVE_CALLS_MAX = 1000;
 
-export class CommandCalls implements Surroundings {
+export class CommandCalls implements CommandExecutor {
   /** What memory lacks for this run. If there is anything, the run's effects and its answer are dropped. */
-  private readonly lacking: PageNeed[] = [];
-  private blindCalls = 0;
+  private readonly missingPages: PageNeed[] = [];
+  private speculativeCalls = 0;
 
   constructor(
-    private readonly place: ScriptPlace,
+    private readonly environment: ScriptEnvironment,
     private readonly isReadOnly: boolean,
     private readonly engine: ScriptEngine,
   ) {}
 
   get context(): ReadContext {
-    return this.place.context;
+    return this.environment.context;
   }
 
   /** Runs the script. Throws a page fault if memory lacked anything. */
-  around(run: () => Reply): Reply {
+  runScript(script: () => Reply): Reply {
     try {
-      const reply = run();
-      if (this.lacking.length === 0) return reply;
+      const reply = script();
+      if (this.missingPages.length === 0) return reply;
     } catch (thrown) {
       // Any other error may follow from what was missing.
-      if (this.lacking.length === 0 || thrown instanceof InvariantError) throw thrown;
+      if (this.missingPages.length === 0 || thrown instanceof InvariantError) throw thrown;
     }
-    throw new PageFault(this.lacking);
+    throw new PageFault(this.missingPages);
   }
 
   mayCall(argv: Args): boolean | undefined {
-    return findRow(argv) && this.place.refuses?.(argv) === undefined;
+    return lookupCommand(argv) && this.environment.checkPermission?.(argv) === undefined;
   }
 
-  call(asked: Args): Reply {
-    const request = gate(asked);
-    const { row } = request;
-    if (row === undefined || ('level' in row && this.isTooNew(row.level))) return UNKNOWN;
+  call(originalArgv: Args): Reply {
+    const request = resolveCommand(originalArgv);
+    const { spec } = request;
+    if (spec === undefined || ('level' in spec && this.isTooNew(spec.level))) return UNKNOWN;
     if (request.kind === 'refused') return WRONG_ARITY;
-    if (row.flags.includes('noscript')) return NOT_ALLOWED;
-    const denied = this.place.refuses?.(asked);
+    if (spec.flags.includes('noscript')) return NOT_ALLOWED;
+    const denied = this.environment.checkPermission?.(originalArgv);
     if (denied !== undefined) return denied;
-    const isChange = mayReplicate(row);
-    if (this.isReadOnly && isChange) return READ_ONLY;
-    const refused = refusal(request) ?? refusedInScripts(row, asked, this.context);
-    if (refused !== undefined) return refused;
-    if ('level' in row && this.isTooNew(requiredLevel(row, asked))) return error(SYNTAX_ERROR);
-    const ended = scriptCalls.seenBy?.called(row, asked);
-    const reply = this.run(request);
-    ended?.(reply);
+    const isWriteCommand = mayReplicate(spec);
+    if (this.isReadOnly && isWriteCommand) return READ_ONLY;
+    const rejectionReply = validateRequest(request) ?? rejectionInScript(spec, originalArgv, this.context);
+    if (rejectionReply !== undefined) return rejectionReply;
+    if ('level' in spec && this.isTooNew(requiredLevel(spec, originalArgv))) return error(SYNTAX_ERROR);
+    const onReply = scriptCalls.observer?.onCall(spec, originalArgv);
+    const reply = this.dispatch(request);
+    onReply?.(reply);
     return reply;
   }
 
@@ -93,55 +93,61 @@ export class CommandCalls implements Surroundings {
    * level 6 did not check this, so their entries may use any feature of that level.
    */
   private isTooNew(level: number): boolean {
-    const { place } = this;
-    return level >= SCRIPT_LEVEL_CHECK_LEVEL && place.kind !== 'read' && level > place.context.rules;
+    const { environment } = this;
+    return (
+      level >= SCRIPT_LEVEL_CHECK_LEVEL &&
+      environment.kind !== 'read' &&
+      level > environment.context.featureLevel
+    );
   }
 
-  private run(request: Request): Reply {
-    const { place, engine } = this;
-    const { row, argv: asked } = request;
-    place.view.claim(claimed(request));
-    const argv = argumentsInScripts(row.name, asked, place.view);
-    if (isRead(row))
-      return this.answered(request.keys, () => row.read(place.view, argv, place.context, engine));
-    if (!isWrite(row)) return answerAlike(row.name, argv, this.context) ?? NOT_ALLOWED;
-    if (place.kind === 'read') return READ_ONLY;
-    const back = place.view.savepoint();
-    const { view, context } = place;
-    return this.answered(
+  private dispatch(request: Request): Reply {
+    const { environment, engine } = this;
+    const { spec, argv: originalArgv } = request;
+    environment.view.claimKeys(accessedKeys(request));
+    const argv = rewriteArgsForScript(spec.name, originalArgv, environment.view);
+    if (isRead(spec))
+      return this.runCommand(request.keys, () =>
+        spec.read(environment.view, argv, environment.context, engine),
+      );
+    if (!isWrite(spec)) return deterministicReply(spec.name, argv, this.context) ?? NOT_ALLOWED;
+    if (environment.kind === 'read') return READ_ONLY;
+    const rollback = environment.view.savepoint();
+    const { view, context } = environment;
+    return this.runCommand(
       request.keys,
       () => {
-        const publishEvents = followEvents(row, view, argv, context.nowMs);
-        const reply = row.write(view, argv, context, engine);
+        const publishEvents = recordKeyspaceEvents(spec, view, argv, context.nowMs);
+        const reply = spec.write(view, argv, context, engine);
         publishEvents?.(reply);
         return reply;
       },
-      back,
+      rollback,
     );
   }
 
   /** `back` undoes what the command did before it failed. */
-  private answered(keys: readonly Buffer[], run: () => Reply, back?: () => void): Reply {
+  private runCommand(keys: readonly Buffer[], execute: () => Reply, rollback?: () => void): Reply {
     try {
       // One fault for all of them, and not one each.
-      if (keys.length > 1) this.place.view.prefetch(keys);
-      return run();
+      if (keys.length > 1) this.environment.view.prefetch(keys);
+      return execute();
     } catch (thrown) {
-      if (thrown instanceof PageFault) return this.goOnWithout(thrown, run, back);
+      if (thrown instanceof PageFault) return this.continueSpeculatively(thrown, execute, rollback);
       if (!(thrown instanceof CommandError)) throw thrown;
-      back?.();
+      rollback?.();
       return error(thrown.message);
     }
   }
 
-  private goOnWithout(fault: PageFault, run: () => Reply, back?: () => void): Reply {
-    const isOfKeys = fault.needs.every(({ kind }) => kind === 'record' || kind === 'page');
-    if (!isOfKeys || fault.isElsewhere) throw fault;
-    pushAll(this.lacking, fault.needs);
-    if (++this.blindCalls > BLIND_CALLS_MAX) throw fault;
-    back?.();
+  private continueSpeculatively(fault: PageFault, execute: () => Reply, rollback?: () => void): Reply {
+    const needsOnlyKeyData = fault.needs.every(({ kind }) => kind === 'record' || kind === 'page');
+    if (!needsOnlyKeyData || fault.isInOtherView) throw fault;
+    pushAll(this.missingPages, fault.needs);
+    if (++this.speculativeCalls > SPECULATIVE_CALLS_MAX) throw fault;
+    rollback?.();
     try {
-      return this.place.view.blindly(run);
+      return this.environment.view.dryRun(execute);
     } catch (thrown) {
       if (thrown instanceof CommandError) return error(thrown.message);
       throw thrown;
@@ -150,9 +156,9 @@ export class CommandCalls implements Surroundings {
 }
 
 /** All keys of the command, also those that it finds by itself. */
-function claimed({ row, argv, keys }: Request): readonly Buffer[] | 'all' {
-  if (row.policy?.request === 'all_shards' || row.way !== undefined) return 'all';
-  if (row.reach === undefined) return keys;
-  const reached = row.reach(argv);
-  return reached === undefined ? 'all' : [...keys, ...reached];
+function accessedKeys({ spec, argv, keys }: Request): readonly Buffer[] | 'all' {
+  if (spec.policy?.request === 'all_shards' || spec.routing !== undefined) return 'all';
+  if (spec.keyPatterns === undefined) return keys;
+  const extraKeys = spec.keyPatterns(argv);
+  return extraKeys === undefined ? 'all' : [...keys, ...extraKeys];
 }

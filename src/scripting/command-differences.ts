@@ -1,15 +1,15 @@
 /** How commands behave differently when a script calls them, as in Redis. */
-import { isWord } from '../commands/core/arguments.js';
-import type { Args, CommandRow } from '../commands/core/command-spec.js';
-import { followsRedis74 } from '../commands/core/feature-levels.js';
-import { ONE_DATABASE } from '../commands/keys/databases.js';
+import { isKeyword } from '../commands/core/arguments.js';
+import type { Args, CommandSpec } from '../commands/core/command-spec.js';
+import { usesRedis74Behavior } from '../commands/core/feature-levels.js';
+import { CROSS_DATABASE_SCRIPT } from '../commands/keys/databases.js';
 import { array, bulk, error, integer, type Reply, simple } from '../resp/reply.js';
 import type { ReadContext, View } from '../slot/model/txn.js';
 
 const STAR = 42;
 
 /** Answers commands that concern the node, as far as all replicas give the same answer. */
-export function answerAlike(name: string, argv: Args, context: ReadContext): Reply | undefined {
+export function deterministicReply(name: string, argv: Args, context: ReadContext): Reply | undefined {
   const { nowMs } = context;
   switch (name) {
     case 'time':
@@ -22,29 +22,29 @@ export function answerAlike(name: string, argv: Args, context: ReadContext): Rep
     case 'wait':
       return integer(0);
     case 'waitaof':
-      return followsRedis74(context) ? array([integer(0), integer(0)]) : undefined;
+      return usesRedis74Behavior(context) ? array([integer(0), integer(0)]) : undefined;
     default:
       return undefined;
   }
 }
 
 /** Rejects commands that reach beyond the script's database. A blocking command returns at once, but Redis 7.2 rejects XREAD BLOCK. */
-export function refusedInScripts(
-  { name, otherDatabase }: CommandRow,
+export function rejectionInScript(
+  { name, otherDatabase }: CommandSpec,
   argv: Args,
   context: ReadContext,
 ): Reply | undefined {
-  if (otherDatabase?.at(argv) !== undefined) return error(ONE_DATABASE);
-  if ((name !== 'xread' && name !== 'xreadgroup') || followsRedis74(context)) return undefined;
-  const streams = argv.findIndex((word) => isWord(word, 'streams'));
-  if (!argv.slice(1, streams).some((word) => isWord(word, 'block'))) return undefined;
+  if (otherDatabase?.at(argv) !== undefined) return error(CROSS_DATABASE_SCRIPT);
+  if ((name !== 'xread' && name !== 'xreadgroup') || usesRedis74Behavior(context)) return undefined;
+  const streams = argv.findIndex((arg) => isKeyword(arg, 'streams'));
+  if (!argv.slice(1, streams).some((arg) => isKeyword(arg, 'block'))) return undefined;
   return error(`ERR ${name} command is not allowed with BLOCK option from scripts`);
 }
 
 /** SORT of a set without an order: scripts get the members sorted, as a set has no order of its own. */
-export function argumentsInScripts(name: string, argv: Args, view: View): Args {
+export function rewriteArgsForScript(name: string, argv: Args, view: View): Args {
   if (name !== 'sort' && name !== 'sort_ro') return argv;
-  const by = argv.findIndex((word, at) => at > 1 && isWord(word, 'by'));
+  const by = argv.findIndex((arg, at) => at > 1 && isKeyword(arg, 'by'));
   const isUnsorted = by !== -1 && argv[by + 1]?.includes(STAR) === false;
   if (!isUnsorted || view.get(argv[1]!)?.kind !== 'set') return argv;
   return [...argv.toSpliced(by, 2), Buffer.from('alpha')];

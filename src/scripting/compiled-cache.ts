@@ -1,44 +1,44 @@
 /** Compiled scripts by their text, as many as fit. The least recently used goes first, and is compiled again when needed. */
 
-const KEPT_BYTES_MAX = 33_554_432;
+const CACHE_BYTES_MAX = 33_554_432;
 /** For a shorter text the name is made faster than it is looked up. */
-const LONG_BYTES = 1024;
+const MEMOIZED_KEY_BYTES_MIN = 1024;
 
-interface Kept {
+interface CacheEntry {
   readonly image: { readonly bytes: number };
 }
 
-export class Compiled<Value extends Kept> {
+export class CompiledCache<Value extends CacheEntry> {
   /** Sorted by the last use, the latest last. */
-  private readonly all = new Map<string, Value>();
+  private readonly entries = new Map<string, Value>();
   private bytes = 0;
   /** Names of long texts, for as long as the texts are in memory: a slot keeps those of its loaded scripts. */
-  private readonly names = new WeakMap<Buffer, string>();
+  private readonly cacheKeys = new WeakMap<Buffer, string>();
 
-  constructor(private readonly compile: (text: Buffer) => Value) {}
+  constructor(private readonly compile: (source: Buffer) => Value) {}
 
-  of(text: Buffer): Value {
-    const name = this.nameOf(text);
-    const known = this.all.get(name);
-    if (known !== undefined) this.all.delete(name);
-    const value = known ?? this.compile(text);
-    this.all.set(name, value);
-    if (known === undefined) this.makeRoom(name.length + value.image.bytes);
+  get(source: Buffer): Value {
+    const cacheKey = this.toCacheKey(source);
+    const cached = this.entries.get(cacheKey);
+    if (cached !== undefined) this.entries.delete(cacheKey);
+    const value = cached ?? this.compile(source);
+    this.entries.set(cacheKey, value);
+    if (cached === undefined) this.addAndEvict(cacheKey.length + value.image.bytes);
     return value;
   }
 
-  private nameOf(text: Buffer): string {
-    const known = text.length < LONG_BYTES ? undefined : this.names.get(text);
-    const name = known ?? text.toString('latin1');
-    if (known === undefined && text.length >= LONG_BYTES) this.names.set(text, name);
-    return name;
+  private toCacheKey(source: Buffer): string {
+    const cached = source.length < MEMOIZED_KEY_BYTES_MIN ? undefined : this.cacheKeys.get(source);
+    const cacheKey = cached ?? source.toString('latin1');
+    if (cached === undefined && source.length >= MEMOIZED_KEY_BYTES_MIN) this.cacheKeys.set(source, cacheKey);
+    return cacheKey;
   }
 
-  private makeRoom(bytes: number): void {
+  private addAndEvict(bytes: number): void {
     this.bytes += bytes;
-    for (const [oldest, { image }] of this.all) {
-      if (this.bytes <= KEPT_BYTES_MAX || this.all.size === 1) return;
-      this.all.delete(oldest);
+    for (const [oldest, { image }] of this.entries) {
+      if (this.bytes <= CACHE_BYTES_MAX || this.entries.size === 1) return;
+      this.entries.delete(oldest);
       this.bytes -= oldest.length + image.bytes;
     }
   }

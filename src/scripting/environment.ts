@@ -4,20 +4,20 @@
  * It is built once, in a new VM. Other files keep the VM's memory from then on.
  */
 import { invariant } from '../util/assert.js';
-import { bits } from './libraries/bit.js';
-import { Json } from './libraries/json.js';
-import { messagePack } from './libraries/message-pack.js';
+import { bitLibrary } from './libraries/bit.js';
+import { JsonLibrary } from './libraries/json.js';
+import { messagePackLibrary } from './libraries/message-pack.js';
 import { FORMAT_REF } from './libraries/numbers.js';
 import { MathRandom } from './libraries/random.js';
-import { LOG_LEVELS, REPLICATION, redis } from './libraries/redis.js';
-import { format } from './libraries/string-format.js';
-import { structures } from './libraries/struct.js';
-import type { Host, Library } from './lua-host.js';
+import { LOG_LEVELS, REPLICATION_CONSTANTS, redisLibrary } from './libraries/redis.js';
+import { stringFormat } from './libraries/string-format.js';
+import { structLibrary } from './libraries/struct.js';
+import type { LuaHost, LuaLibrary } from './lua-host.js';
 import { Registration } from './register-function.js';
 import { GLOBALS, type HostFunction, type LuaState, type LuaVm, REGISTRY, TYPE } from './vm/lua-vm.js';
 
 /** Functions of Lua's own library that Redis removes. */
-const MISSING = ['dofile', 'loadfile', 'print', 'getfenv', 'setfenv', 'newproxy', 'debug'];
+const REMOVED_GLOBALS = ['dofile', 'loadfile', 'print', 'getfenv', 'setfenv', 'newproxy', 'debug'];
 
 /** The same name as in Redis, as scripts can see it. */
 export const ERROR_HANDLER = '__redis__err__handler';
@@ -33,7 +33,7 @@ function ${ERROR_HANDLER}(thrown)
 end`;
 
 /** The differences between the versions of Redis that scripts may see. */
-export interface Dialect {
+export interface RedisProfile {
   readonly version: string;
   /** Whether `os.clock` exists. */
   readonly hasClock: boolean;
@@ -42,35 +42,35 @@ export interface Dialect {
 /** The speed of an ordinary machine. */
 const STEPS_PER_SECOND = 400_000_000;
 
-export class Environment {
+export class LuaEnvironment {
   readonly registration: Registration;
   /** All functions of the host that Lua may call: the VM is made with them. */
   readonly functions: HostFunction[] = [];
-  private readonly numbers = new Map<HostFunction, number>();
-  private readonly libraries: Readonly<Record<string, Library>>;
-  private readonly json: Json;
+  private readonly functionIndexes = new Map<HostFunction, number>();
+  private readonly libraries: Readonly<Record<string, LuaLibrary>>;
+  private readonly json: JsonLibrary;
   private readonly random: MathRandom;
 
   constructor(
-    private readonly host: Host,
-    private readonly dialect: Dialect,
+    private readonly host: LuaHost,
+    private readonly profile: RedisProfile,
   ) {
-    this.json = new Json(host, (state, settings) => this.pushJson(state, settings));
+    this.json = new JsonLibrary(host, (state, settings) => this.pushJsonModule(state, settings));
     this.random = new MathRandom(host);
     this.registration = new Registration(host);
     this.libraries = {
-      redis: redis(host),
-      bit: bits(host),
-      struct: structures(host),
-      cmsgpack: messagePack(host),
+      redis: redisLibrary(host),
+      bit: bitLibrary(host),
+      struct: structLibrary(host),
+      cmsgpack: messagePackLibrary(host),
       math: this.random.functions,
-      string: { format: (state) => format(host, state) },
-      [BASE]: { pcall: (state) => protectedCall(host, state) },
-      ...(dialect.hasClock && { os: { clock: (state) => pushClock(host, state) } }),
+      string: { format: (state) => stringFormat(host, state) },
+      [GLOBAL_LIBRARY]: { pcall: (state) => protectedCall(host, state) },
+      ...(profile.hasClock && { os: { clock: (state) => pushClock(host, state) } }),
     };
     for (const library of [...Object.values(this.libraries), this.json.functions])
-      this.number(Object.values(library));
-    this.number([this.registration.register, this.missingGlobal]);
+      this.registerFunctions(Object.values(library));
+    this.registerFunctions([this.registration.register, this.onUndefinedGlobal]);
   }
 
   /** Resets what a run has set. */
@@ -83,42 +83,42 @@ export class Environment {
   build(): void {
     const { vm } = this.host;
     const { lua, main } = vm;
-    for (const name of ['base', 'table', 'string', 'math', 'debug'] as const) vm.open(name);
-    this.keepFormat();
-    runText(vm, HANDLER_CODE);
-    for (const name of MISSING) {
+    for (const name of ['base', 'table', 'string', 'math', 'debug'] as const) vm.openLibrary(name);
+    this.saveOriginalFormat();
+    runSetupCode(vm, HANDLER_CODE);
+    for (const name of REMOVED_GLOBALS) {
       lua.lua_pushnil(main);
       vm.setField(main, GLOBALS, name);
     }
-    for (const [name, library] of Object.entries(this.libraries)) this.addTo(name, library);
-    this.addAbout();
-    this.pushJson(main, 0);
+    for (const [name, library] of Object.entries(this.libraries)) this.installLibrary(name, library);
+    this.addLibraryConstants();
+    this.pushJsonModule(main, 0);
     vm.setField(main, GLOBALS, 'cjson');
     for (const name of ['KEYS', 'ARGV']) {
       lua.lua_createtable(main, 0, 0);
       vm.setField(main, GLOBALS, name);
     }
     lua.lua_pushvalue(main, GLOBALS);
-    this.refuseMissing(main);
-    this.protect(main);
+    this.rejectUndefinedReads(main);
+    this.freezeRecursively(main);
     // Strings have a metatable of their own.
     vm.pushText(main, '');
     lua.lua_getmetatable(main, -1);
-    this.protect(main);
+    this.freezeRecursively(main);
     lua.lua_settop(main, 0);
   }
 
   /** The metatable that refuses to read what isn't there, for the table on top of the stack. */
-  private refuseMissing(state: LuaState): void {
+  private rejectUndefinedReads(state: LuaState): void {
     const { vm } = this.host;
     vm.lua.lua_createtable(state, 0, 1);
-    this.push(state, this.missingGlobal);
+    this.pushHostFunction(state, this.onUndefinedGlobal);
     vm.setField(state, -2, '__index');
     vm.lua.lua_setmetatable(state, -2);
   }
 
   /** Makes the table on top of the stack read-only, and all that can be reached from it. */
-  protect(state: LuaState): void {
+  freezeRecursively(state: LuaState): void {
     const { vm } = this.host;
     const { lua } = vm;
     if (vm.isReadOnly(state, -1)) return;
@@ -126,11 +126,11 @@ export class Environment {
     lua.lua_checkstack(state, 4);
     lua.lua_pushnil(state);
     while (lua.lua_next(state, -2) !== 0) {
-      if (lua.lua_type(state, -1) === TYPE.table) this.protect(state);
+      if (lua.lua_type(state, -1) === TYPE.table) this.freezeRecursively(state);
       lua.lua_settop(state, -2);
     }
     if (lua.lua_getmetatable(state, -1) === 0) return;
-    this.protect(state);
+    this.freezeRecursively(state);
     lua.lua_settop(state, -2);
   }
 
@@ -140,69 +140,69 @@ export class Environment {
     const { lua } = vm;
     lua.lua_createtable(state, 0, 1);
     lua.lua_createtable(state, 0, 8);
-    this.push(state, this.registration.register);
+    this.pushHostFunction(state, this.registration.register);
     vm.setField(state, -2, 'register_function');
-    this.push(state, this.libraries.redis!.log!);
+    this.pushHostFunction(state, this.libraries.redis!.log!);
     vm.setField(state, -2, 'log');
     this.addConstants(state, LOG_LEVELS);
-    this.refuseMissing(state);
+    this.rejectUndefinedReads(state);
     vm.setField(state, -2, 'redis');
-    this.refuseMissing(state);
+    this.rejectUndefinedReads(state);
   }
 
   /** Pushes one of the functions. */
-  private push(state: LuaState, one: HostFunction, upvalues = 0): void {
-    this.host.vm.pushFunction(state, this.numbers.get(one)!, upvalues);
+  private pushHostFunction(state: LuaState, hostFunction: HostFunction, upvalues = 0): void {
+    this.host.vm.pushFunction(state, this.functionIndexes.get(hostFunction)!, upvalues);
   }
 
-  private number(functions: readonly HostFunction[]): void {
-    for (const one of functions) {
-      this.numbers.set(one, this.functions.length);
-      this.functions.push(one);
+  private registerFunctions(functions: readonly HostFunction[]): void {
+    for (const hostFunction of functions) {
+      this.functionIndexes.set(hostFunction, this.functions.length);
+      this.functions.push(hostFunction);
     }
   }
 
-  private readonly missingGlobal = (state: LuaState): number => {
+  private readonly onUndefinedGlobal = (state: LuaState): number => {
     const name = this.host.vm.text(state, 2);
     return this.host.vm.fail(state, `Script attempted to access nonexistent global variable '${name}'`);
   };
 
   /** Keeps the original string.format: it still prints floating-point numbers. */
-  private keepFormat(): void {
+  private saveOriginalFormat(): void {
     const { vm } = this.host;
-    vm.lua.lua_getfield(vm.main, GLOBALS, vm.cText('string'));
-    vm.lua.lua_getfield(vm.main, -1, vm.cText('format'));
+    vm.lua.lua_getfield(vm.main, GLOBALS, vm.cString('string'));
+    vm.lua.lua_getfield(vm.main, -1, vm.cString('format'));
     const ref = vm.lua.luaL_ref(vm.main, REGISTRY);
     invariant(ref === FORMAT_REF, 'the registry is not empty', { ref });
     vm.lua.lua_settop(vm.main, 0);
   }
 
   /** Adds the functions to the global table of that name, which may exist already. */
-  private addTo(name: string, library: Library): void {
+  private installLibrary(name: string, library: LuaLibrary): void {
     const { vm } = this.host;
     const { lua, main } = vm;
-    if (name === BASE) lua.lua_pushvalue(main, GLOBALS);
-    else lua.lua_getfield(main, GLOBALS, vm.cText(name));
+    if (name === GLOBAL_LIBRARY) lua.lua_pushvalue(main, GLOBALS);
+    else lua.lua_getfield(main, GLOBALS, vm.cString(name));
     if (lua.lua_type(main, -1) === TYPE.nil) {
       lua.lua_createtable(main, 0, 0);
       lua.lua_pushvalue(main, -1);
       vm.setField(main, GLOBALS, name);
       lua.lua_replace(main, -2);
     }
-    for (const [field, one] of Object.entries(library)) {
-      this.push(main, one);
+    for (const [field, hostFunction] of Object.entries(library)) {
+      this.pushHostFunction(main, hostFunction);
       vm.setField(main, -2, field);
     }
     lua.lua_settop(main, 0);
   }
 
-  private addAbout(): void {
+  private addLibraryConstants(): void {
     const { vm } = this.host;
     const { main, lua } = vm;
-    lua.lua_getfield(main, GLOBALS, vm.cText('redis'));
-    this.addConstants(main, { ...LOG_LEVELS, ...REPLICATION });
-    lua.lua_getfield(main, GLOBALS, vm.cText('cmsgpack'));
-    for (const [name, text] of Object.entries(MESSAGE_PACK_ABOUT)) {
+    lua.lua_getfield(main, GLOBALS, vm.cString('redis'));
+    this.addConstants(main, { ...LOG_LEVELS, ...REPLICATION_CONSTANTS });
+    lua.lua_getfield(main, GLOBALS, vm.cString('cmsgpack'));
+    for (const [name, text] of Object.entries(MESSAGE_PACK_INFO)) {
       vm.pushText(main, text);
       vm.setField(main, -2, name);
     }
@@ -216,20 +216,20 @@ export class Environment {
       vm.lua.lua_pushnumber(state, value);
       vm.setField(state, -2, name);
     }
-    vm.pushText(state, this.dialect.version);
+    vm.pushText(state, this.profile.version);
     vm.setField(state, -2, 'REDIS_VERSION');
-    const [major, minor, patch] = this.dialect.version.split('.').map(Number) as [number, number, number];
+    const [major, minor, patch] = this.profile.version.split('.').map(Number) as [number, number, number];
     vm.lua.lua_pushnumber(state, major * 65536 + minor * 256 + patch);
     vm.setField(state, -2, 'REDIS_VERSION_NUM');
   }
 
-  private pushJson(state: LuaState, settings: number): void {
+  private pushJsonModule(state: LuaState, settings: number): void {
     const { vm } = this.host;
     const { lua } = vm;
     lua.lua_createtable(state, 0, 13);
-    for (const [name, one] of Object.entries(this.json.functions)) {
+    for (const [name, hostFunction] of Object.entries(this.json.functions)) {
       lua.lua_pushnumber(state, settings);
-      this.push(state, one, 1);
+      this.pushHostFunction(state, hostFunction, 1);
       vm.setField(state, -2, name);
     }
     lua.lua_pushlightuserdata(state, 0);
@@ -242,28 +242,28 @@ export class Environment {
 }
 
 /** Name of the table for functions that belong to none. */
-const BASE = '';
-const MESSAGE_PACK_ABOUT = {
+const GLOBAL_LIBRARY = '';
+const MESSAGE_PACK_INFO = {
   _NAME: 'cmsgpack',
   _VERSION: 'lua-cmsgpack 0.4.0',
   _COPYRIGHT: 'Copyright (C) 2012, Salvatore Sanfilippo',
   _DESCRIPTION: 'MessagePack C implementation for Lua',
 } as const;
 
-function runText(vm: LuaVm, text: string): void {
+function runSetupCode(vm: LuaVm, text: string): void {
   const { lua, main } = vm;
-  const isBroken = vm.load(main, text, '@err_handler_def') !== 0 || lua.lua_pcall(main, 0, 0, 0) !== 0;
-  invariant(!isBroken, 'the environment of scripts is broken', { why: isBroken && vm.text(main, -1) });
+  const hasFailed = vm.load(main, text, '@err_handler_def') !== 0 || lua.lua_pcall(main, 0, 0, 0) !== 0;
+  invariant(!hasFailed, 'the environment of scripts is broken', { why: hasFailed && vm.text(main, -1) });
 }
 
 /** `os.clock`: the CPU time of this run in seconds. It is derived from the steps taken, so that every replica gets the same value. */
-function pushClock({ vm }: Host, state: LuaState): number {
+function pushClock({ vm }: LuaHost, state: LuaState): number {
   vm.lua.lua_pushnumber(state, vm.stepsTaken / STEPS_PER_SECOND);
   return 1;
 }
 
 /** Redis' pcall: for a command's error, which is a table, it returns the error's line. */
-function protectedCall({ vm }: Host, state: LuaState): number {
+function protectedCall({ vm }: LuaHost, state: LuaState): number {
   const { lua } = vm;
   lua.luaL_checkany(state, 1);
   const count = lua.lua_gettop(state);
@@ -272,7 +272,7 @@ function protectedCall({ vm }: Host, state: LuaState): number {
   if (lua.lua_pcall(state, count - 1, -1, 0) === 0) return lua.lua_gettop(state);
   lua.lua_remove(state, 1);
   if (lua.lua_type(state, -1) === TYPE.table) {
-    lua.lua_getfield(state, -1, vm.cText('err'));
+    lua.lua_getfield(state, -1, vm.cString('err'));
     if (lua.lua_isstring(state, -1) === 1) lua.lua_replace(state, -2);
   }
   lua.lua_pushboolean(state, 0);

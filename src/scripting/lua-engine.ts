@@ -3,26 +3,26 @@ import { CommandError } from '../commands/core/command-spec.js';
 import type {
   FunctionLibrary,
   ScriptEngine,
+  ScriptEnvironment,
   ScriptFlag,
   ScriptInput,
-  ScriptPlace,
 } from '../commands/scripts/script-engine.js';
 import type { Reply } from '../resp/reply.js';
 import { CommandCalls } from './command-calls.js';
-import { Scripts } from './eval-scripts.js';
-import { Libraries } from './function-libraries.js';
-import type { Runner } from './runner.js';
+import { EvalScripts } from './eval-scripts.js';
+import { FunctionLibraries } from './function-libraries.js';
+import type { ScriptRunner } from './runner.js';
 import { sha1Hex } from './sha1.js';
 
 export class LuaEngine implements ScriptEngine {
   readonly version: string;
-  private readonly scripts: Scripts;
-  private readonly libraries: Libraries;
+  private readonly scripts: EvalScripts;
+  private readonly libraries: FunctionLibraries;
 
-  constructor(runner: Runner) {
-    this.version = runner.dialect.version;
-    this.scripts = new Scripts(runner);
-    this.libraries = new Libraries(runner);
+  constructor(runner: ScriptRunner) {
+    this.version = runner.profile.version;
+    this.scripts = new EvalScripts(runner);
+    this.libraries = new FunctionLibraries(runner);
   }
 
   digest(text: Buffer): string {
@@ -30,31 +30,34 @@ export class LuaEngine implements ScriptEngine {
   }
 
   check(text: Buffer): void {
-    this.scripts.of(text);
+    this.scripts.get(text);
   }
 
-  run(text: Buffer, input: ScriptInput, place: ScriptPlace): Reply {
-    const script = this.scripts.of(text);
-    const calls = this.callsOf(place, script.flags);
-    return calls.around(() => this.scripts.run(script, input, calls, () => this.digest(text)));
+  run(text: Buffer, input: ScriptInput, environment: ScriptEnvironment): Reply {
+    const script = this.scripts.get(text);
+    const calls = this.createCommandCalls(environment, script.flags);
+    return calls.runScript(() => this.scripts.run(script, input, calls, () => this.digest(text)));
   }
 
   library(code: Buffer): FunctionLibrary {
-    return this.libraries.of(code);
+    return this.libraries.get(code);
   }
 
-  call(code: Buffer, name: string, input: ScriptInput, place: ScriptPlace): Reply {
-    const library = this.libraries.of(code);
-    const one = library.functions.find((each) => each.name === name)!;
-    const calls = this.callsOf(place, one.flags);
-    return calls.around(() => this.libraries.call(library, one, input, calls));
+  call(code: Buffer, name: string, input: ScriptInput, environment: ScriptEnvironment): Reply {
+    const library = this.libraries.get(code);
+    const libraryFunction = library.functions.find((candidate) => candidate.name === name)!;
+    const calls = this.createCommandCalls(environment, libraryFunction.flags);
+    return calls.runScript(() => this.libraries.call(library, libraryFunction, input, calls));
   }
 
   /** `flags` is undefined for a script without flags, which has the rights that scripts always had. */
-  private callsOf(place: ScriptPlace, flags: ReadonlySet<ScriptFlag> | undefined): CommandCalls {
+  private createCommandCalls(
+    environment: ScriptEnvironment,
+    flags: ReadonlySet<ScriptFlag> | undefined,
+  ): CommandCalls {
     const isReadOnly = flags?.has('no-writes') === true;
-    if (place.kind === 'read' && flags !== undefined && !isReadOnly)
+    if (environment.kind === 'read' && flags !== undefined && !isReadOnly)
       throw new CommandError('ERR Can not execute a script with write flag using *_ro command.');
-    return new CommandCalls(place, isReadOnly || place.kind === 'read', this);
+    return new CommandCalls(environment, isReadOnly || environment.kind === 'read', this);
   }
 }

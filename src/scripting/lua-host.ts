@@ -4,10 +4,10 @@ import type { ReadContext } from '../slot/model/txn.js';
 import type { HostFunction, LuaVm } from './vm/lua-vm.js';
 
 /** Functions by the names that scripts use. */
-export type Library = Readonly<Record<string, HostFunction>>;
+export type LuaLibrary = Readonly<Record<string, HostFunction>>;
 
 /** How a script reaches the commands. */
-export interface Surroundings {
+export interface CommandExecutor {
   readonly context: ReadContext;
   /** Runs a command. The user's mistakes are replies; anything that it throws passes through the script. */
   call(argv: readonly Buffer[]): Reply;
@@ -15,10 +15,10 @@ export interface Surroundings {
   mayCall(argv: readonly Buffer[]): boolean | undefined;
 }
 
-export interface Host {
+export interface LuaHost {
   vm: LuaVm;
   /** The present run's access to commands; undefined while a library is loaded. */
-  surroundings: Surroundings | undefined;
+  surroundings: CommandExecutor | undefined;
   /** How replies look to the script, and booleans of the script to its client. */
   protocol: 2 | 3;
 }

@@ -5,8 +5,8 @@
  */
 import { formatDouble } from '../resp/number.js';
 import { array, error, integer, latin1, map, NULL, type Reply, simple } from '../resp/reply.js';
-import { longOf } from './libraries/numbers.js';
-import type { Host } from './lua-host.js';
+import { toInt64 } from './libraries/numbers.js';
+import type { LuaHost } from './lua-host.js';
 import { type LuaState, TYPE } from './vm/lua-vm.js';
 
 type Entries = readonly (readonly [Reply, Reply])[];
@@ -14,7 +14,7 @@ type Entries = readonly (readonly [Reply, Reply])[];
 /** Steps that an element costs beside the text that it holds. */
 const ELEMENT_STEPS = 30;
 
-export function pushReply(host: Host, state: LuaState, reply: Reply): void {
+export function pushReply(host: LuaHost, state: LuaState, reply: Reply): void {
   const { vm, protocol } = host;
   const { lua } = vm;
   vm.charge(ELEMENT_STEPS);
@@ -29,7 +29,7 @@ export function pushReply(host: Host, state: LuaState, reply: Reply): void {
     case 'null':
       return protocol === 3 ? lua.lua_pushnil(state) : lua.lua_pushboolean(state, 0);
     case 'simple':
-      return pushWord(host, state, 'ok', reply.text);
+      return pushSingleFieldTable(host, state, 'ok', reply.text);
     case 'error':
       return pushError(host, state, reply.text, true);
     case 'array':
@@ -38,14 +38,17 @@ export function pushReply(host: Host, state: LuaState, reply: Reply): void {
     case 'either':
       return pushReply(host, state, protocol === 3 ? reply.resp3 : reply.resp2);
     default:
-      return protocol === 3 ? pushNewer(host, state, reply) : pushOlder(host, state, reply);
+      return protocol === 3 ? pushAsResp3(host, state, reply) : pushAsResp2(host, state, reply);
   }
 }
 
-type Newer = Extract<Reply, { kind: 'set' | 'map' | 'pairs' | 'keyed' | 'double' | 'boolean' | 'verbatim' }>;
+type Resp3Reply = Extract<
+  Reply,
+  { kind: 'set' | 'map' | 'pairs' | 'keyed' | 'double' | 'boolean' | 'verbatim' }
+>;
 
 /** Pushes a reply of a kind that RESP2 doesn't have, in RESP2's form. */
-function pushOlder(host: Host, state: LuaState, reply: Newer): void {
+function pushAsResp2(host: LuaHost, state: LuaState, reply: Resp3Reply): void {
   const { vm } = host;
   switch (reply.kind) {
     case 'set':
@@ -64,7 +67,7 @@ function pushOlder(host: Host, state: LuaState, reply: Newer): void {
   }
 }
 
-function pushNewer(host: Host, state: LuaState, reply: Newer): void {
+function pushAsResp3(host: LuaHost, state: LuaState, reply: Resp3Reply): void {
   const { vm } = host;
   const { lua } = vm;
   if (reply.kind === 'boolean') return lua.lua_pushboolean(state, reply.value ? 1 : 0);
@@ -97,7 +100,7 @@ function pushNewer(host: Host, state: LuaState, reply: Newer): void {
 
 const TRUE: Reply = { kind: 'boolean', value: true };
 
-function pushMembers(host: Host, state: LuaState, entries: Entries): void {
+function pushMembers(host: LuaHost, state: LuaState, entries: Entries): void {
   const { lua } = host.vm;
   lua.lua_checkstack(state, 5);
   lua.lua_createtable(state, 0, entries.length);
@@ -108,7 +111,7 @@ function pushMembers(host: Host, state: LuaState, entries: Entries): void {
   }
 }
 
-function pushItems(host: Host, state: LuaState, items: readonly Reply[]): void {
+function pushItems(host: LuaHost, state: LuaState, items: readonly Reply[]): void {
   const { lua } = host.vm;
   lua.lua_checkstack(state, 4);
   lua.lua_createtable(state, items.length, 0);
@@ -118,27 +121,27 @@ function pushItems(host: Host, state: LuaState, items: readonly Reply[]): void {
   }
 }
 
-function pushWord(host: Host, state: LuaState, name: string, text: string): void {
+function pushSingleFieldTable(host: LuaHost, state: LuaState, name: string, text: string): void {
   host.vm.lua.lua_createtable(state, 0, 2);
-  host.vm.pushText(state, asBytes(text));
+  host.vm.pushText(state, toByteString(text));
   host.vm.setField(state, -2, name);
 }
 
-/** Pushes a table with the error's line, as `redis.pcall` returns it. `isCounted`: it was an error of a command that ran. */
-export function pushError(host: Host, state: LuaState, text: string, isCounted = false): void {
-  pushWord(host, state, 'err', text.includes(' ') ? text : `ERR ${text}`);
-  if (!isCounted) return;
+/** Pushes a table with the error's line, as `redis.pcall` returns it. `isAlreadyCounted`: it was an error of a command that ran. */
+export function pushError(host: LuaHost, state: LuaState, text: string, isAlreadyCounted = false): void {
+  pushSingleFieldTable(host, state, 'err', text.includes(' ') ? text : `ERR ${text}`);
+  if (!isAlreadyCounted) return;
   host.vm.lua.lua_pushboolean(state, 1);
   host.vm.setField(state, -2, 'ignore_error_stats_update');
 }
 
 /** Converts a line, a JavaScript string, into the VM's form with one character for each byte. */
-function asBytes(text: string): string {
+function toByteString(text: string): string {
   return Buffer.from(text).toString('latin1');
 }
 
-/** The reverse of `asBytes`. */
-export function asLine(bytes: string): string {
+/** The reverse of `toByteString`. */
+export function fromByteString(bytes: string): string {
   return Buffer.from(bytes, 'latin1').toString();
 }
 
@@ -147,7 +150,7 @@ const NESTING_MAX = 128;
 const TOO_DEEP = error('ERR reached lua stack limit');
 
 /** Pops the value on top of the stack, and converts it into a reply. */
-export function takeReply(host: Host, state: LuaState, depth = 0): Reply {
+export function popReply(host: LuaHost, state: LuaState, depth = 0): Reply {
   const { vm } = host;
   const { lua } = vm;
   if (depth === NESTING_MAX || lua.lua_checkstack(state, 4) === 0) {
@@ -155,45 +158,45 @@ export function takeReply(host: Host, state: LuaState, depth = 0): Reply {
     return TOO_DEEP;
   }
   vm.charge(ELEMENT_STEPS);
-  const reply = replyOf(host, state, depth);
+  const reply = convertValue(host, state, depth);
   lua.lua_settop(state, -2);
   return reply;
 }
 
-function replyOf(host: Host, state: LuaState, depth: number): Reply {
+function convertValue(host: LuaHost, state: LuaState, depth: number): Reply {
   const { vm, protocol } = host;
   const { lua } = vm;
   switch (lua.lua_type(state, -1)) {
     case TYPE.string:
       return { kind: 'bulk', bytes: vm.bytes(state, -1)! };
     case TYPE.number:
-      return integer(whole(lua.lua_tonumber(state, -1)));
+      return integer(toInteger(lua.lua_tonumber(state, -1)));
     case TYPE.boolean: {
       const value = lua.lua_toboolean(state, -1) === 1;
       if (protocol === 3) return { kind: 'boolean', value };
       return value ? integer(1) : NULL;
     }
     case TYPE.table:
-      return special(host, state, depth) ?? items(host, state, depth);
+      return convertTaggedTable(host, state, depth) ?? items(host, state, depth);
     default:
       return NULL;
   }
 }
 
-function whole(value: number): number | bigint {
-  const cut = Math.trunc(value);
-  return Number.isSafeInteger(cut) ? cut + 0 : longOf(value);
+function toInteger(value: number): number | bigint {
+  const truncated = Math.trunc(value);
+  return Number.isSafeInteger(truncated) ? truncated + 0 : toInt64(value);
 }
 
 /** The reply of a table with a field that names its kind. */
-function special(host: Host, state: LuaState, depth: number): Reply | undefined {
+function convertTaggedTable(host: LuaHost, state: LuaState, depth: number): Reply | undefined {
   const { vm } = host;
   const { lua } = vm;
-  for (const [name, type] of SPECIAL) {
+  for (const [name, type] of TAG_FIELDS) {
     vm.pushText(state, name);
     lua.lua_rawget(state, -2);
     if (lua.lua_type(state, -1) === type) {
-      const reply = specialOf(host, state, name, depth);
+      const reply = convertTagField(host, state, name, depth);
       if (reply !== undefined) return reply;
     }
     lua.lua_settop(state, -2);
@@ -201,7 +204,7 @@ function special(host: Host, state: LuaState, depth: number): Reply | undefined 
   return undefined;
 }
 
-const SPECIAL = [
+const TAG_FIELDS = [
   ['err', TYPE.string],
   ['ok', TYPE.string],
   ['double', TYPE.number],
@@ -212,18 +215,18 @@ const SPECIAL = [
 ] as const;
 
 /** The field's value is on top of the stack. It is popped if it was such a field. */
-function specialOf(
-  host: Host,
+function convertTagField(
+  host: LuaHost,
   state: LuaState,
-  name: (typeof SPECIAL)[number][0],
+  name: (typeof TAG_FIELDS)[number][0],
   depth: number,
 ): Reply | undefined {
   const { vm } = host;
   const { lua } = vm;
   let reply: Reply;
-  if (name === 'map' || name === 'set') return takeMembers(host, state, name, depth);
+  if (name === 'map' || name === 'set') return popMembers(host, state, name, depth);
   if (name === 'verbatim_string') {
-    const verbatim = verbatimOf(host, state);
+    const verbatim = convertVerbatim(host, state);
     if (verbatim === undefined) return undefined;
     reply = verbatim;
   } else if (name === 'double') {
@@ -231,26 +234,30 @@ function specialOf(
   } else {
     const text = vm.text(state, -1)!;
     reply =
-      name === 'big_number' ? latin1(text) : name === 'err' ? error(asLine(text)) : simple(asLine(text));
+      name === 'big_number'
+        ? latin1(text)
+        : name === 'err'
+          ? error(fromByteString(text))
+          : simple(fromByteString(text));
   }
   lua.lua_settop(state, -2);
   return reply;
 }
 
-function takeMembers(host: Host, state: LuaState, name: 'map' | 'set', depth: number): Reply {
+function popMembers(host: LuaHost, state: LuaState, name: 'map' | 'set', depth: number): Reply {
   const { lua } = host.vm;
   const entries: (readonly [Reply, Reply])[] = [];
   lua.lua_pushnil(state);
   while (lua.lua_next(state, -2) !== 0) {
-    const value = takeReply(host, state, depth + 1);
+    const value = popReply(host, state, depth + 1);
     lua.lua_pushvalue(state, -1);
-    entries.push([takeReply(host, state, depth + 1), value]);
+    entries.push([popReply(host, state, depth + 1), value]);
   }
   lua.lua_settop(state, -2);
   return name === 'map' ? map(entries) : { kind: 'set', items: entries.map(([item]) => item) };
 }
 
-function verbatimOf({ vm }: Host, state: LuaState): Reply | undefined {
+function convertVerbatim({ vm }: LuaHost, state: LuaState): Reply | undefined {
   const field = (name: string): Buffer | undefined => {
     vm.pushText(state, name);
     vm.lua.lua_rawget(state, -2);
@@ -266,14 +273,14 @@ function verbatimOf({ vm }: Host, state: LuaState): Reply | undefined {
 }
 
 /** The table's items up to the first nil. */
-function items(host: Host, state: LuaState, depth: number): Reply {
+function items(host: LuaHost, state: LuaState, depth: number): Reply {
   const { lua } = host.vm;
-  const found: Reply[] = [];
+  const replies: Reply[] = [];
   for (;;) {
-    lua.lua_rawgeti(state, -1, found.length + 1);
+    lua.lua_rawgeti(state, -1, replies.length + 1);
     if (lua.lua_type(state, -1) === TYPE.nil) break;
-    found.push(takeReply(host, state, depth + 1));
+    replies.push(popReply(host, state, depth + 1));
   }
   lua.lua_settop(state, -2);
-  return array(found);
+  return array(replies);
 }

@@ -1,31 +1,34 @@
 /** SHA-1, which identifies scripts. It is written here because code that replicas run must not depend on Node's version. */
-const ROTATED = [0x67452301, 0xefcdab89, 0x98badcfe, 0x10325476, 0xc3d2e1f0] as const;
+const INITIAL_STATE = [0x67452301, 0xefcdab89, 0x98badcfe, 0x10325476, 0xc3d2e1f0] as const;
 const BLOCK_BYTES = 64;
-const words = new Int32Array(80);
+const schedule = new Int32Array(80);
 
 /** Forty digits in lower case. */
 export function sha1Hex(bytes: Buffer): string {
-  const state = Int32Array.from(ROTATED);
-  const whole = bytes.length - (bytes.length % BLOCK_BYTES);
-  for (let at = 0; at < whole; at += BLOCK_BYTES) mix(state, bytes, at);
-  const rest = bytes.subarray(whole);
-  const last = Buffer.alloc(rest.length + 9 > BLOCK_BYTES ? BLOCK_BYTES * 2 : BLOCK_BYTES);
-  rest.copy(last);
-  last[rest.length] = 0x80;
-  last.writeUInt32BE(Math.floor(bytes.length / 0x20000000), last.length - 8);
-  last.writeUInt32BE((bytes.length * 8) % 0x100000000, last.length - 4);
-  for (let at = 0; at < last.length; at += BLOCK_BYTES) mix(state, last, at);
+  const state = Int32Array.from(INITIAL_STATE);
+  const alignedLength = bytes.length - (bytes.length % BLOCK_BYTES);
+  for (let at = 0; at < alignedLength; at += BLOCK_BYTES) processBlock(state, bytes, at);
+  const tail = bytes.subarray(alignedLength);
+  const padded = Buffer.alloc(tail.length + 9 > BLOCK_BYTES ? BLOCK_BYTES * 2 : BLOCK_BYTES);
+  tail.copy(padded);
+  padded[tail.length] = 0x80;
+  padded.writeUInt32BE(Math.floor(bytes.length / 0x20000000), padded.length - 8);
+  padded.writeUInt32BE((bytes.length * 8) % 0x100000000, padded.length - 4);
+  for (let at = 0; at < padded.length; at += BLOCK_BYTES) processBlock(state, padded, at);
   return Array.from(state, (word) => (word >>> 0).toString(16).padStart(8, '0')).join('');
 }
 
-function mix(state: Int32Array, bytes: Buffer, from: number): void {
-  for (let at = 0; at < 16; at++) words[at] = bytes.readInt32BE(from + at * 4);
+function processBlock(state: Int32Array, bytes: Buffer, from: number): void {
+  for (let at = 0; at < 16; at++) schedule[at] = bytes.readInt32BE(from + at * 4);
   for (let at = 16; at < 80; at++) {
-    words[at] = rotate(words[at - 3]! ^ words[at - 8]! ^ words[at - 14]! ^ words[at - 16]!, 1);
+    schedule[at] = rotateLeft(
+      schedule[at - 3]! ^ schedule[at - 8]! ^ schedule[at - 14]! ^ schedule[at - 16]!,
+      1,
+    );
   }
   let [a, b, c, d, e] = state as unknown as [number, number, number, number, number];
   for (let at = 0; at < 80; at++) {
-    const [chosen, constant] =
+    const [mixed, constant] =
       at < 20
         ? [(b & c) | (~b & d), 0x5a827999]
         : at < 40
@@ -33,14 +36,14 @@ function mix(state: Int32Array, bytes: Buffer, from: number): void {
           : at < 60
             ? [(b & c) | (b & d) | (c & d), 0x8f1bbcdc]
             : [b ^ c ^ d, 0xca62c1d6];
-    const next = (rotate(a, 5) + chosen + e + constant + words[at]!) | 0;
-    [e, d, c, b, a] = [d, c, rotate(b, 30), a, next];
+    const next = (rotateLeft(a, 5) + mixed + e + constant + schedule[at]!) | 0;
+    [e, d, c, b, a] = [d, c, rotateLeft(b, 30), a, next];
   }
   [a, b, c, d, e].forEach((word, at) => {
     state[at] = (state[at]! + word) | 0;
   });
 }
 
-function rotate(value: number, by: number): number {
+function rotateLeft(value: number, by: number): number {
   return (value << by) | (value >>> (32 - by));
 }

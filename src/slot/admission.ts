@@ -3,278 +3,300 @@
  *
  *   1. `execute`: refused at once; answered by a trial; or a blocking command waits for an element (slot/blocked/blocked-clients.ts)
  *   2. `enter`: locked, while units over several slots have its keys (requests/lock-queue.ts)
- *   3. `passedLocks`: held, while an earlier read of its session blocks later writes (a *barrier*, slot/requests/pending-request.ts)
+ *   3. `onLocksCleared`: held, while an earlier read of its session blocks later writes (a *barrier*, slot/requests/pending-request.ts)
  *   4. `admit`: a write is checked against WATCH and queued for the next entry; a read asks for a read index (slot/requests/request-tracker.ts)
  *
- * A read that would wait at none of them may skip them all (`readNow`).
+ * A read that would wait at none of them may skip them all (`tryReadNow`).
  *
  * Invariants: a leader takes everything, a follower only reads that are meant for it; a request is refused only if nothing came or will
  * come of it; a session's requests pass each step in the order in which they arrived.
  */
 
-import { NOBODY } from '../raft/message.js';
+import { NO_MEMBER } from '../raft/message.js';
 import { invariant } from '../util/assert.js';
-import { type BlockedChannels, BlockedClients, type BlockedHost } from './blocked/blocked-clients.js';
-import { nameOf } from './model/key-encoding.js';
-import { hasKey, type Interval } from './model/position.js';
-import { type Group, keysNamedBy, namesNoKey } from './model/request-body.js';
-import type { WaitingRules } from './model/state-machine.js';
-import { NeedsLog, type View } from './model/txn.js';
-import { Trials } from './read-only-fast-path.js';
+import {
+  type BlockedClientNotifier,
+  BlockedClients,
+  type BlockedClientsDeps,
+} from './blocked/blocked-clients.js';
+import { toKeyName } from './model/key-encoding.js';
+import { containsKey, type Interval } from './model/position.js';
+import { hasKeylessCommand, keysIncludingWatched, type RequestBody } from './model/request-body.js';
+import type { BlockingRules } from './model/state-machine.js';
+import { type View, WriteAttempted } from './model/txn.js';
+import { ReadOnlyFastPath } from './read-only-fast-path.js';
 import { LockQueue, type LockQueueListener } from './requests/lock-queue.js';
-import { type Lane, type Taken, TakenRead, TakenWrite } from './requests/pending-request.js';
+import {
+  PendingRead,
+  type PendingRequest,
+  PendingWrite,
+  type SessionOrder,
+} from './requests/pending-request.js';
 import { ownsRequest } from './requests/range-check.js';
 import { Reads } from './requests/reads.js';
-import type { RefusalReason, SlotRequest } from './requests/request.js';
-import { Requests, type RequestsListener } from './requests/request-tracker.js';
-import { SentBack } from './requests/rerouted-sessions.js';
+import type { RejectionReason, SlotRequest } from './requests/request.js';
+import { RequestTracker, type RequestTrackerListener } from './requests/request-tracker.js';
+import { ReroutedSessions } from './requests/rerouted-sessions.js';
 import type { ServedSlot } from './requests/served-slot.js';
-import { areUntouched, diesAtMs } from './requests/watch-check.js';
-import { RangeCache } from './state/scan/scan-index-loader.js';
+import { areWatchedKeysUnchanged, firstWatchedExpiryMs } from './requests/watch-check.js';
+import { LoadProgress } from './state/scan/scan-index-loader.js';
 import { ReadView } from './state/view.js';
 
 /** Most keys that are tracked for client-side caches, over all slots of the node. */
 const TRACKED_KEYS_MAX = 1_000_000;
 
-export class Admission<R> implements BlockedHost<R>, LockQueueListener<R>, RequestsListener<R> {
+export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>, RequestTrackerListener<R> {
   /** Undefined until the first blocking command comes. */
   blocked: BlockedClients<R> | undefined;
   readonly lockQueue: LockQueue<R>;
-  readonly requests: Requests<R>;
+  readonly requests: RequestTracker<R>;
   readonly reads: Reads<R>;
-  private readonly trials = new Trials();
-  private readonly sentBack: SentBack;
+  private readonly fastPath = new ReadOnlyFastPath();
+  private readonly reroutedSessions: ReroutedSessions;
 
   constructor(
     private readonly slot: ServedSlot<R>,
-    private readonly channels: BlockedChannels,
+    private readonly channels: BlockedClientNotifier,
   ) {
-    this.sentBack = new SentBack(slot.env, slot.peers);
+    this.reroutedSessions = new ReroutedSessions(slot.env, slot.peers);
     this.lockQueue = new LockQueue(slot, this);
-    this.requests = new Requests(slot, this);
+    this.requests = new RequestTracker(slot, this);
     this.reads = new Reads(slot, this.requests, this.lockQueue);
   }
 
   /** Step 1. `expectedTerm` 0 accepts any term. */
   execute(request: SlotRequest<R>, expectedTerm: number): void {
-    const why = this.reasonToRefuse(request, expectedTerm);
-    if (why !== undefined) return request.done({ kind: 'refused', why });
+    const reason = this.rejectionReason(request, expectedTerm);
+    if (reason !== undefined) return request.done({ kind: 'refused', reason });
     if (request.kind === 'write') {
-      if (this.isAnsweredByTrial(request)) return;
-      if (this.slot.hasNoRoomFor(request.group)) return request.done({ kind: 'refused', why: 'diskFull' });
+      if (this.tryReadOnlyFastPath(request)) return;
+      if (this.slot.isDiskFullFor(request.body)) return request.done({ kind: 'refused', reason: 'diskFull' });
     }
-    const { waiting } = this.slot.machine;
-    if (request.waits !== undefined && waiting !== undefined) this.blockedClients(waiting).take(request);
-    else this.enter(request);
+    const { blocking } = this.slot.stateMachine;
+    if (request.blockingPart !== undefined && blocking !== undefined)
+      this.blockedClients(blocking).submit(request);
+    else this.enqueue(request);
   }
 
   /** Step 2. */
-  enter(request: SlotRequest<R>): void {
-    this.meetLocks(request.kind === 'write' ? new TakenWrite(request) : new TakenRead(request));
+  enqueue(request: SlotRequest<R>): void {
+    this.checkLocks(request.kind === 'write' ? new PendingWrite(request) : new PendingRead(request));
   }
 
-  private meetLocks(taken: Taken<R>): void {
-    const { group, here } = taken.request;
-    const knowsAllLocks = here || this.slot.isLeaderUpToDate;
-    if (knowsAllLocks && !this.mayMeetLocks(group)) this.passedLocks(taken);
-    else this.lockQueue.add(taken);
+  private checkLocks(pending: PendingRequest<R>): void {
+    const { body, allowFollowerRead } = pending.request;
+    const knowsAllLocks = allowFollowerRead || this.slot.isLeaderUpToDate;
+    if (knowsAllLocks && !this.needsLockCheck(body)) this.onLocksCleared(pending);
+    else this.lockQueue.add(pending);
   }
 
   /** Step 3. */
-  passedLocks(taken: Taken<R>): void {
-    const { request } = taken;
-    if (request.reader !== undefined && this.returnsData(request)) this.track(request.reader, request.group);
-    const lane = this.requests.take(taken);
-    if (lane.held.length === 0 && lane.admits(taken)) {
-      this.admit(taken);
+  onLocksCleared(pending: PendingRequest<R>): void {
+    const { request } = pending;
+    if (request.trackingNodeId !== undefined && this.returnsData(request))
+      this.trackKeys(request.trackingNodeId, request.body);
+    const sessionOrder = this.requests.track(pending);
+    if (sessionOrder.held.length === 0 && sessionOrder.admits(pending)) {
+      this.admit(pending);
     } else {
-      taken.moveTo('held');
-      lane.held.push(taken);
+      pending.transitionTo('held');
+      sessionOrder.held.push(pending);
     }
-    if (taken.kind === 'write') this.slot.wakeToPropose();
+    if (pending.kind === 'write') this.slot.wakeToPropose();
     else this.slot.wake();
   }
 
   /** Step 4. */
-  private admit(taken: Taken<R>): void {
+  private admit(pending: PendingRequest<R>): void {
     const { requests } = this;
-    const { group } = taken.request;
-    requests.watchDeadline(taken);
-    if (taken.kind === 'read') requests.queueRead(taken, namesNoKey(group, this.slot.machine));
-    else if (group.watched === undefined || this.passesWatch(taken)) requests.queueWrite(taken);
-    else requests.answer(taken, { kind: 'refused', why: 'touched' });
+    const { body } = pending.request;
+    requests.trackDeadline(pending);
+    if (pending.kind === 'read') requests.queueRead(pending, hasKeylessCommand(body, this.slot.stateMachine));
+    else if (body.watched === undefined || this.checkWatchedKeys(pending)) requests.queueWrite(pending);
+    else requests.complete(pending, { kind: 'refused', reason: 'touched' });
   }
 
   /** Admits the requests that the lane held back, as far as no barrier is left. */
-  readAnswered(lane: Lane<R>): void {
-    const { held } = lane;
-    const before = this.requests.queuedCount;
-    while (held.length > 0 && lane.admits(held[0]!)) {
-      if (this.lockQueue.isOvertaken(held[0]!.request)) {
-        this.backToLocks(held.splice(0));
+  onReadCompleted(sessionOrder: SessionOrder<R>): void {
+    const { held } = sessionOrder;
+    const queuedBefore = this.requests.queuedCount;
+    while (held.length > 0 && sessionOrder.admits(held[0]!)) {
+      if (this.lockQueue.blocksHeldRequest(held[0]!.request)) {
+        this.requeueForLocks(held.splice(0));
       } else {
-        const taken = held.shift()!;
-        taken.moveTo('arrived');
-        this.admit(taken);
+        const pending = held.shift()!;
+        pending.transitionTo('arrived');
+        this.admit(pending);
       }
     }
     // Without a barrier left, nothing would ever admit the requests that are still held.
-    invariant(held.length === 0 || lane.barriers > 0, 'requests are held behind no barrier', {
+    invariant(held.length === 0 || sessionOrder.barriers > 0, 'requests are held behind no barrier', {
       held: held.length,
     });
-    if (this.requests.queuedCount > before) this.slot.wakeToPropose();
+    if (this.requests.queuedCount > queuedBefore) this.slot.wakeToPropose();
   }
 
   /** Sends held requests to step 2 again, in order, because a unit has locked a key of the first meanwhile. */
-  private backToLocks(held: readonly Taken<R>[]): void {
-    this.requests.giveBack(held);
-    for (const taken of held) {
-      taken.moveTo('arrived');
-      this.meetLocks(taken);
+  private requeueForLocks(held: readonly PendingRequest<R>[]): void {
+    this.requests.untrack(held);
+    for (const pending of held) {
+      pending.transitionTo('arrived');
+      this.checkLocks(pending);
     }
   }
 
-  logged(writes: readonly TakenWrite<R>[]): void {
-    for (const { request } of writes) request.followed?.logged();
-    if (!this.slot.state.locks.isEmpty) this.lockQueue.logged(writes);
+  onLogged(writes: readonly PendingWrite<R>[]): void {
+    for (const { request } of writes) request.trace?.onLogged();
+    if (!this.slot.state.locks.isEmpty) this.lockQueue.onLogged(writes);
   }
 
   /** Refuses all requests that are not in the log. */
-  refuseOpen(why: RefusalReason): void {
-    if (why === 'moved')
-      for (const session of [...this.lockQueue.waitingSessions(), ...this.requests.lanes.busySessions()])
-        this.sentBack.add(session);
-    this.lockQueue.refuseAll(why);
-    this.requests.refuseOpen(why);
+  rejectUnlogged(reason: RejectionReason): void {
+    if (reason === 'moved')
+      for (const session of [
+        ...this.lockQueue.waitingSessions(),
+        ...this.requests.sessionOrders.busySessions(),
+      ])
+        this.reroutedSessions.add(session);
+    this.lockQueue.rejectAll(reason);
+    this.requests.rejectUnlogged(reason);
   }
 
   /** Called after a split or merge. Open requests are routed again, and so are blocked clients whose keys have left. */
-  rangeChanged(): void {
-    this.refuseOpen('moved');
+  onRangeChanged(): void {
+    this.rejectUnlogged('moved');
     const { range } = this.slot.state;
-    this.blocked?.keepOnly((key) => hasKey(range, key));
+    this.blocked?.dropMovedClients((key) => containsKey(range, key));
   }
 
   /** Answers a read at once. undefined if it must wait: then nothing has happened, and the caller has to `execute` it. */
-  readNow(
+  tryReadNow(
     session: string,
-    group: Group,
+    body: RequestBody,
     expectedTerm: number,
-    meant?: Interval,
-    reader?: number,
+    expectedRange?: Interval,
+    trackingNodeId?: number,
   ): readonly R[] | undefined {
-    const isUpToDate = this.isUpToDateFor(session, group, expectedTerm, meant, reader);
-    return isUpToDate ? this.reads.now(group) : undefined;
+    const isUpToDate = this.canReadNow(session, body, expectedTerm, expectedRange, trackingNodeId);
+    return isUpToDate ? this.reads.tryNow(body) : undefined;
   }
 
-  readSoon(request: SlotRequest<R>): void {
-    const replies = this.readNow(request.session, request.group, 0, undefined, request.reader);
-    if (replies === undefined) this.enter(request);
+  readWhenReady(request: SlotRequest<R>): void {
+    const replies = this.tryReadNow(request.session, request.body, 0, undefined, request.trackingNodeId);
+    if (replies === undefined) this.enqueue(request);
     else request.done({ kind: 'done', replies });
   }
 
   view(): View {
     const { state, clock } = this.slot;
-    return new ReadView(state, clock.nowMs(), new RangeCache(), clock.lastStampMs);
+    return new ReadView(state, clock.nowMs(), new LoadProgress(), clock.lastStampMs);
   }
 
-  private blockedClients(rules: WaitingRules<R>): BlockedClients<R> {
+  private blockedClients(blockingRules: BlockingRules<R>): BlockedClients<R> {
     if (this.blocked === undefined) {
-      this.blocked = new BlockedClients(rules, this.slot, this, this.channels);
-      this.slot.state.watches.listen(this.blocked.lines);
+      this.blocked = new BlockedClients(blockingRules, this.slot, this, this.channels);
+      this.slot.state.watches.setListener(this.blocked.queues);
     }
     return this.blocked;
   }
 
-  private reasonToRefuse(request: SlotRequest<R>, expectedTerm: number): RefusalReason | undefined {
+  private rejectionReason(request: SlotRequest<R>, expectedTerm: number): RejectionReason | undefined {
     const { slot, lockQueue } = this;
     const { kind: role, term } = slot.raft;
-    const isFollowersRead = request.here && request.kind === 'read' && role === 'follower';
-    const serves = role === 'leader' || (isFollowersRead && slot.raft.status.leader !== NOBODY);
-    if (slot.isClosed || !serves || (expectedTerm !== 0 && expectedTerm !== term)) return 'notLeader';
-    if (this.hasMoved(request)) return 'moved';
+    const isFollowerRead = request.allowFollowerRead && request.kind === 'read' && role === 'follower';
+    const canServe = role === 'leader' || (isFollowerRead && slot.raft.status.leader !== NO_MEMBER);
+    if (slot.isClosed || !canServe || (expectedTerm !== 0 && expectedTerm !== term)) return 'notLeader';
+    if (this.isStaleRoute(request)) return 'moved';
     const isFull = this.requests.outstanding + lockQueue.size >= slot.settings.outstandingRequestsMax;
     // The step that releases a unit's locks is admitted beyond the bound: all requests that fill the slot may be waiting for those keys.
-    return isFull && !lockQueue.freesKeys(request.group) ? 'busy' : undefined;
+    return isFull && !lockQueue.releasesLocks(request.body) ? 'busy' : undefined;
   }
 
   /** Whether the request must be routed again: its keys have left, or it must stay behind a request whose keys have. */
-  private hasMoved(request: SlotRequest<R>): boolean {
-    const { state, machine, reshaping } = this.slot;
-    if (ownsRequest(state.own, machine, request)) return this.sentBack.follows(state.own, request);
-    if (reshaping.holdsMisdirected()) return false;
-    this.sentBack.add(request.session);
+  private isStaleRoute(request: SlotRequest<R>): boolean {
+    const { state, stateMachine, splitMerge } = this.slot;
+    if (ownsRequest(state.ownership, stateMachine, request))
+      return this.reroutedSessions.mustReject(state.ownership, request);
+    if (splitMerge.holdOutOfRangeRequests()) return false;
+    this.reroutedSessions.add(request.session);
     return true;
   }
 
   /** Tries a write as a read (read-only-fast-path.ts). True when it changes nothing, and has its answer. */
-  private isAnsweredByTrial(request: SlotRequest<R>): boolean {
-    const { session, group, meant, reader } = request;
-    if (group.kind !== 'lone' || group.commands.length !== 1) return false;
-    const name = this.slot.machine.mayOnlyRead?.(group.commands[0]!);
-    if (name === undefined || !this.trials.isDue(name)) return false;
+  private tryReadOnlyFastPath(request: SlotRequest<R>): boolean {
+    const { session, body, expectedRange, trackingNodeId } = request;
+    if (body.kind !== 'lone' || body.commands.length !== 1) return false;
+    const name = this.slot.stateMachine.fastPathKey?.(body.commands[0]!);
+    if (name === undefined || !this.fastPath.shouldTry(name)) return false;
     try {
-      const replies = this.isUpToDateFor(session, group, 0, meant, reader)
-        ? this.reads.tried(group)
+      const replies = this.canReadNow(session, body, 0, expectedRange, trackingNodeId)
+        ? this.reads.tryAsRead(body)
         : undefined;
       if (replies === undefined) return false;
-      this.trials.hasRead(name);
+      this.fastPath.recordReadOnly(name);
       // Answered later, as all other requests are: the caller may still be sending more.
       this.slot.env.defer(() => request.done({ kind: 'done', replies }));
       return true;
-    } catch (thrown) {
-      if (!(thrown instanceof NeedsLog)) throw thrown;
-      this.trials.wouldWrite(name);
+    } catch (error) {
+      if (!(error instanceof WriteAttempted)) throw error;
+      this.fastPath.recordWrite(name);
       return false;
     }
   }
 
   /** Whether this leader has applied everything that the session may expect to see, and the keys aren't locked. */
-  private isUpToDateFor(
+  private canReadNow(
     session: string,
-    group: Group,
+    body: RequestBody,
     expectedTerm: number,
-    meant: Interval | undefined,
-    reader: number | undefined,
+    expectedRange: Interval | undefined,
+    trackingNodeId: number | undefined,
   ): boolean {
     const { slot } = this;
     const isOtherTerm = expectedTerm !== 0 && expectedTerm !== slot.raft.term;
-    if (slot.isClosed || !slot.isLeader || isOtherTerm || this.requests.lanes.hasOf(session)) return false;
-    const routed = { session, group, meant };
-    if (!ownsRequest(slot.state.own, slot.machine, routed) || this.sentBack.follows(slot.state.own, routed))
+    if (slot.isClosed || !slot.isLeader || isOtherTerm || this.requests.sessionOrders.hasPending(session))
       return false;
-    const isFree = this.mayMeetLocks(group) ? this.lockQueue.isFree(session, group) : slot.isLeaderUpToDate;
+    const routed = { session, body, expectedRange };
+    if (
+      !ownsRequest(slot.state.ownership, slot.stateMachine, routed) ||
+      this.reroutedSessions.mustReject(slot.state.ownership, routed)
+    )
+      return false;
+    const isFree = this.needsLockCheck(body)
+      ? this.lockQueue.canBypass(session, body)
+      : slot.isLeaderUpToDate;
     if (!isFree) return false;
-    if (reader !== undefined) this.track(reader, group);
+    if (trackingNodeId !== undefined) this.trackKeys(trackingNodeId, body);
     return slot.mayRead() && slot.applier.index >= slot.raft.commitIndex;
   }
 
   /** False for a client's commands while no unit is at work in this slot, as is usual. */
-  private mayMeetLocks({ kind }: Group): boolean {
+  private needsLockCheck({ kind }: RequestBody): boolean {
     const { size, isClosed, pause } = this.lockQueue;
     return kind === 'step' || size > 0 || isClosed || pause !== undefined || !this.slot.state.locks.isEmpty;
   }
 
   /** Whether the keys that the client has watched are untouched. If so, they are removed from the request: they are never logged. */
-  private passesWatch(write: TakenWrite<R>): boolean {
+  private checkWatchedKeys(write: PendingWrite<R>): boolean {
     const { request } = write;
-    const { watched = [], ...group } = request.group;
-    const { state, machine } = this.slot;
-    if (!areUntouched(watched, state.watches, machine, this.requests.unapplied())) return false;
-    write.untilStampMs = diesAtMs(watched);
-    write.request = { ...request, group, done: (outcome) => request.done(outcome) };
+    const { watched = [], ...body } = request.body;
+    const { state, stateMachine } = this.slot;
+    if (!areWatchedKeysUnchanged(watched, state.watches, stateMachine, this.requests.unapplied()))
+      return false;
+    write.watchExpiresAtMs = firstWatchedExpiryMs(watched);
+    write.request = { ...request, body, done: (outcome) => request.done(outcome) };
     return true;
   }
 
-  private returnsData({ kind, group }: SlotRequest<R>): boolean {
-    if (kind === 'read' || group.kind === 'atomic') return true;
-    return group.kind === 'lone' && group.commands.some((argv) => this.slot.machine.readsToo?.(argv));
+  private returnsData({ kind, body }: SlotRequest<R>): boolean {
+    if (kind === 'read' || body.kind === 'atomic') return true;
+    return body.kind === 'lone' && body.commands.some((argv) => this.slot.stateMachine.returnsData?.(argv));
   }
 
   /** Registers the keys of a read for client-side caching, before it runs, so that no change is missed. */
-  private track(reader: number, group: Group): void {
-    const { machine, shared, state } = this.slot;
-    const names = keysNamedBy(group, machine).map(nameOf);
-    state.watches.readers.remember(reader, names, TRACKED_KEYS_MAX / shared.slotCount);
+  private trackKeys(trackingNodeId: number, body: RequestBody): void {
+    const { stateMachine, shared, state } = this.slot;
+    const names = keysIncludingWatched(body, stateMachine).map(toKeyName);
+    state.watches.trackedKeys.track(trackingNodeId, names, TRACKED_KEYS_MAX / shared.slotCount);
   }
 }

@@ -8,21 +8,21 @@
  */
 import { votersOf } from '../raft/membership.js';
 import type { Configuration, MemberId } from '../raft/message.js';
-import { nodeOf, type ReplicaDescriptor, ringDistance } from './model/replica-descriptor.js';
+import { nodeIdOf, type ReplicaDescriptor, ringDistance } from './model/replica-descriptor.js';
 
 /** The first voter waits a little, too: the other voters' promises to the old leader may end some milliseconds after its own. */
-const FIRST_SHARE = 0.2;
+const BASE_DELAY_FRACTION = 0.2;
 
 /** How many turns this member waits. */
-export function campaignTurn(
+export function campaignRank(
   configuration: Configuration,
   { memberId, groupId, isAsync }: Pick<ReplicaDescriptor, 'memberId' | 'groupId' | 'isAsync'>,
   leader: MemberId,
 ): number {
-  const distance = (member: MemberId): number => ringDistance(nodeOf(leader), nodeOf(member));
+  const distance = (member: MemberId): number => ringDistance(nodeIdOf(leader), nodeIdOf(member));
   const candidates = votersOf(configuration).filter((member) => member !== leader);
   if (candidates.length === 0) return 0;
-  candidates.sort((one, other) => distance(one) - distance(other));
+  candidates.sort((a, b) => distance(a) - distance(b));
   const shift = isAsync ? groupId : 0;
-  return ((candidates.indexOf(memberId) + shift) % candidates.length) + FIRST_SHARE;
+  return ((candidates.indexOf(memberId) + shift) % candidates.length) + BASE_DELAY_FRACTION;
 }

@@ -17,30 +17,30 @@ import type { Proposals } from './requests/proposals.js';
 import type { ServedSlot } from './requests/served-slot.js';
 
 /** The step back waits this long, so that the other nodes notice the change too, and start no cross-slot transactions at the old time. */
-const SETTLE_MS = 1000;
+const STEP_BACK_DELAY_MS = 1000;
 /** If many keys have expired, writes continue after this long, and the keys are removed at the usual pace. */
 const HOLD_MS_MAX = 2000;
-const POLL_MS = 20;
+const POLL_INTERVAL_MS = 20;
 
-export interface CorrectedSlot<R> extends ServedSlot<R> {
-  readonly reshaping: ServedSlot<R>['reshaping'] & { readonly isBusy: boolean };
+export interface ClockCorrectionSlot<R> extends ServedSlot<R> {
+  readonly splitMerge: ServedSlot<R>['splitMerge'] & { readonly isBusy: boolean };
 }
 
 /** The requests that a correction affects. */
 export interface WaitingRequests {
-  readonly reads: { clockWentBack(): void };
+  readonly reads: { onClockStepBack(): void };
   readonly lockQueue: { checkAll(): void };
 }
 
 export class ClockCorrection<R> {
   /** When this leader began the correction that is under way, on the monotonic clock. */
-  private beganMs: number | undefined;
+  private startedAtMs: number | undefined;
   /** The index of the newest entry with which this leader stepped back. */
   private stepIndex = 0;
   private timer: Timer | undefined;
 
   constructor(
-    private readonly slot: CorrectedSlot<R>,
+    private readonly slot: ClockCorrectionSlot<R>,
     private readonly proposals: Proposals<R>,
     private readonly waiting: WaitingRequests,
   ) {}
@@ -50,25 +50,25 @@ export class ClockCorrection<R> {
     const { clock, state, applier, isLeaderUpToDate, isClosed } = this.slot;
     if (isClosed) return false;
     // A merge raises the target's time to the source's, so the target must not go back while it expects one.
-    const alignment = clock.align(state.own.expectedSource === undefined);
+    const alignment = clock.align(state.ownership.expectedSource === undefined);
     if (alignment === 'wentBack') this.releaseReads();
     const isStepping = this.stepIndex > applier.index;
     if (!isLeaderUpToDate || !(isStepping || alignment === 'ahead' || alignment === 'pending')) {
       this.finish();
       return false;
     }
-    this.beganMs ??= this.slot.env.monotonicMs();
-    this.timer ??= this.slot.env.after(POLL_MS, () => {
+    this.startedAtMs ??= this.slot.env.monotonicMs();
+    this.timer ??= this.slot.env.after(POLL_INTERVAL_MS, () => {
       this.timer = undefined;
       if (!this.check()) this.slot.wakeToPropose();
     });
-    return isStepping || alignment === 'pending' || this.prepareStep(this.beganMs);
+    return isStepping || alignment === 'pending' || this.prepareStep(this.startedAtMs);
   }
 
   /** Called when an entry is applied. */
-  applied({ rules, timeMs }: CommandEntry): void {
+  onEntryApplied({ featureLevel, timeMs }: CommandEntry): void {
     const { clock } = this.slot;
-    if (timeMs < clock.lastStampMs && rules >= CLUSTER_CLOCK_LEVEL) this.stepBack(timeMs);
+    if (timeMs < clock.lastStampMs && featureLevel >= CLUSTER_CLOCK_LEVEL) this.stepBack(timeMs);
     else clock.observe(timeMs);
   }
 
@@ -76,21 +76,21 @@ export class ClockCorrection<R> {
   stop(): void {
     this.timer?.cancel();
     this.timer = undefined;
-    this.beganMs = undefined;
+    this.startedAtMs = undefined;
     this.stepIndex = 0;
   }
 
   /** Returns true if writes must wait. */
-  private prepareStep(beganMs: number): boolean {
-    const { clock, state, applier, raft, reshaping, env } = this.slot;
-    if (reshaping.isBusy || !state.locks.areNone) return false;
-    const waitedMs = env.monotonicMs() - beganMs;
-    state.expiry.tidy(state.judgeDue);
+  private prepareStep(startedAtMs: number): boolean {
+    const { clock, state, applier, raft, splitMerge, env } = this.slot;
+    if (splitMerge.isBusy || !state.locks.hasNoLockHolders) return false;
+    const waitedMs = env.monotonicMs() - startedAtMs;
+    state.expiry.dropStale(state.classifyExpiry);
     const hasExpiredKeys = state.expiry.nextMs <= clock.lastStampMs;
     if (hasExpiredKeys && waitedMs > HOLD_MS_MAX) return false;
     if (applier.index < raft.status.lastIndex) return true;
-    if (hasExpiredKeys) this.proposals.proposeClock(clock.stamp());
-    else if (waitedMs >= SETTLE_MS) this.proposeStep();
+    if (hasExpiredKeys) this.proposals.proposeClockEntry(clock.nextStamp());
+    else if (waitedMs >= STEP_BACK_DELAY_MS) this.proposeStep();
     this.slot.wake();
     return true;
   }
@@ -100,7 +100,7 @@ export class ClockCorrection<R> {
     const timeMs = clock.correctedMs();
     // Every logged stamp is early enough: the later one that called for this step belonged to a rejected proposal.
     if (timeMs >= clock.lastStampMs) return this.stepBack(clock.lastStampMs);
-    const index = this.proposals.proposeClock(timeMs);
+    const index = this.proposals.proposeClockEntry(timeMs);
     if (index === undefined) return;
     this.stepIndex = index;
     env.log.warn('slot time was ahead of the clocks of most machines and is set back', {
@@ -117,12 +117,12 @@ export class ClockCorrection<R> {
   }
 
   private releaseReads(): void {
-    this.waiting.reads.clockWentBack();
+    this.waiting.reads.onClockStepBack();
     this.slot.wake();
   }
 
   private finish(): void {
-    if (this.beganMs === undefined) return;
+    if (this.startedAtMs === undefined) return;
     this.stop();
     this.waiting.lockQueue.checkAll();
     this.slot.wakeToPropose();

@@ -6,23 +6,23 @@ import type { Env } from '../runtime/env.js';
 import type { Binlog, BinlogEntry } from '../storage/binlog/binlog.js';
 import type { Engine } from '../storage/engine/engine.js';
 import type { AsyncEvent } from './async/early-apply.js';
-import type { BlockedChannels } from './blocked/blocked-clients.js';
+import type { BlockedClientNotifier } from './blocked/blocked-clients.js';
 import type { Checkpointer } from './checkpoint/checkpointer.js';
 import type { ClusterTime } from './model/cluster-time.js';
-import type { DigestStep } from './model/internal-commands.js';
-import type { Group } from './model/request-body.js';
+import type { DigestCommand } from './model/internal-commands.js';
+import type { RequestBody } from './model/request-body.js';
 import type { StateMachine } from './model/state-machine.js';
 import type { Notice } from './model/txn.js';
 import type { RequestSettings } from './requests/served-slot.js';
 import type { SlotSnapshots } from './snapshot/install.js';
-import type { StaleKeys } from './state/client-tracking.js';
-import type { DuePace } from './state/expiry/active-expiry.js';
-import type { PoolFigures } from './state/pool/pool-stats.js';
+import type { Invalidation } from './state/client-tracking.js';
+import type { ExpiryPacer } from './state/expiry/active-expiry.js';
+import type { PoolStats } from './state/pool/pool-stats.js';
 import type { SharedPool } from './state/pool/shared-pool.js';
 
 export interface SlotSettings extends RequestSettings {
   /** `memoryBytesMax` is for all slots of the node together. */
-  readonly raft: Omit<RaftSettings, 'placeOf'>;
+  readonly raft: Omit<RaftSettings, 'followerRank'>;
   /** Applied entries kept in the binlog for followers that lag, over all slots of the node. */
   readonly logTailBytes: number;
   /** Clean records and pages in memory, over all slots of the node (slot/state/pool/shared-pool.ts). */
@@ -32,29 +32,29 @@ export interface SlotSettings extends RequestSettings {
 }
 
 /** `S` is the type of the slot, which passes itself to the services that all slots of a node share. */
-export interface SlotParts<R, S> {
+export interface SlotDeps<R, S> {
   readonly env: Env;
-  readonly machine: StateMachine<R>;
+  readonly stateMachine: StateMachine<R>;
   readonly settings: SlotSettings;
-  readonly shared: SlotShares;
-  readonly pump: SlotPump<S>;
-  readonly disks: SlotDisks<S>;
+  readonly shared: SharedSlotResources;
+  readonly scheduler: SlotScheduler<S>;
+  readonly disks: SlotStorage<S>;
   readonly peers: SlotPeers<S>;
-  readonly channels: SlotChannels;
+  readonly pubsub: SlotPubSub;
   onEvent(slot: S, event: SlotEvent): void;
 }
 
 /** The bounds and counters that the slots of a node have in common. */
-export interface SlotShares {
+export interface SharedSlotResources {
   /** Number of slots that share the node's bounds. */
   readonly slotCount: number;
   readonly pool: SharedPool;
-  readonly duePace: DuePace;
-  readonly figures: PoolFigures;
+  readonly expiryPacer: ExpiryPacer;
+  readonly stats: PoolStats;
 }
 
 /** Gives slots their turns (raft-scheduler.ts). */
-export interface SlotPump<S> {
+export interface SlotScheduler<S> {
   /** Asks for a turn, as something has happened. */
   wake(slot: S): void;
   /** Asks for a turn after the other slots: this one has had its share of this turn of the event loop. */
@@ -66,21 +66,21 @@ export interface SlotPump<S> {
 }
 
 /** Where log and state are kept, and how much room is left there. */
-export interface SlotDisks<S> {
+export interface SlotStorage<S> {
   readonly binlog: Binlog;
   readonly engine: Engine;
-  readonly checkpointer: Pick<Checkpointer, 'mustWait' | 'isUncommittedFull' | 'exclusive'>;
-  /** `refuses`: the disks of the slot's group are too full for this write. */
-  readonly pressure: { refuses(slot: S, group: Group): boolean };
+  readonly checkpointer: Pick<Checkpointer, 'shouldStallWrites' | 'isUncommittedFull' | 'exclusive'>;
+  /** `rejects`: the disks of the slot's group are too full for this write. */
+  readonly pressure: { rejects(slot: S, body: RequestBody): boolean };
 }
 
-/** The other nodes. `slotServices` (node/replicas/open-replica.ts) implements this; `send` ends in node/peers/outbox.ts. */
+/** The other nodes. `createSlotServices` (node/replicas/open-replica.ts) implements this; `send` ends in node/peers/outbox.ts. */
 export interface SlotPeers<S> {
   send(slot: S, message: Message): void;
   /** Whether the node can't be reached: a group may then go to sleep without waiting for its members on that node. */
   isDown(nodeId: number): boolean;
   /** Announces that this node's event loop will be held up for this long. */
-  announceBusy(forMs: number): void;
+  announceStall(forMs: number): void;
   /** The lowest feature level of the cluster's nodes (cluster/features.ts). */
   featureLevel(): number;
   /** The time by the clocks of the cluster's machines, at a current reading of the monotonic clock. Without it a leader uses its own clock. */
@@ -89,13 +89,13 @@ export interface SlotPeers<S> {
 }
 
 /** Sends clients, on any node, what is not the reply to a request. */
-export interface SlotChannels extends BlockedChannels {
+export interface SlotPubSub extends BlockedClientNotifier {
   /** Sends an entry's messages and key events to the clients that listen. */
   publish(groupId: number, notices: readonly Notice[]): void;
   /** Whether any client listens to key events. */
-  keysAreFollowed(): boolean;
+  keyspaceEventsEnabled(): boolean;
   /** Reports changed keys to the clients that keep copies of them. */
-  invalidate(stale: readonly StaleKeys[]): void;
+  invalidate(stale: readonly Invalidation[]): void;
 }
 
 /** All that a slot reports to its node. */
@@ -107,7 +107,7 @@ export type SlotEvent =
   /** A split or a merge is applied: the slot waits until the node has handed over its rows, or taken in the other slot's. */
   | { readonly kind: 'handoverDue' }
   /** A digest entry has just been applied; in an async group it may not be committed yet. */
-  | { readonly kind: 'digestDue'; readonly step: DigestStep }
+  | { readonly kind: 'digestDue'; readonly command: DigestCommand }
   | AsyncEvent
   /** The slot can't go on: its data is damaged, or a disk has failed. */
-  | { readonly kind: 'failed'; readonly why: unknown };
+  | { readonly kind: 'failed'; readonly error: unknown };

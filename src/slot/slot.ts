@@ -17,53 +17,60 @@ import { membersOf } from '../raft/membership.js';
 import type { MemberId, Message } from '../raft/message.js';
 import { Raft } from '../raft/raft.js';
 import type { ConfigurationChange, EntryLoad, RaftSettings, RaftStatus, Ready } from '../raft/ready.js';
-import { type Env, isTurnSpent } from '../runtime/env.js';
+import { type Env, isLoopBudgetSpent } from '../runtime/env.js';
 import type { BinlogEntry, RecoveredReplica } from '../storage/binlog/binlog.js';
 import { invariant } from '../util/assert.js';
 import { pushAll } from '../util/lists.js';
 import type { Admission } from './admission.js';
-import { Applier, type ApplierHost } from './apply/applier.js';
-import type { EntryRun } from './apply/entry-execution.js';
-import { EarlyApply, type EarlyApplyHost } from './async/early-apply.js';
-import { recordsOf, type SaveBatch } from './async/save-batch.js';
-import { campaignTurn } from './campaign-order.js';
+import { Applier, type ApplierDeps } from './apply/applier.js';
+import type { EntryExecution } from './apply/entry-execution.js';
+import { EarlyApply, type EarlyApplyDeps } from './async/early-apply.js';
+import { recordsToPersist, type SaveBatch } from './async/save-batch.js';
+import { campaignRank } from './campaign-order.js';
 import { Freezer } from './checkpoint/freezer.js';
 import type { StoredState } from './checkpoint/stored-states.js';
-import { LogTail } from './log-compaction.js';
+import { LogRetention } from './log-compaction.js';
 import {
-  forgotten,
   initialConfiguration,
-  lostCommits,
-  nodeOf,
+  lostAckedEntryError,
+  lostCommitsError,
+  nodeIdOf,
   type ReplicaDescriptor,
   ringDistance,
 } from './model/replica-descriptor.js';
-import type { Group } from './model/request-body.js';
+import type { RequestBody } from './model/request-body.js';
 import { SlotClock } from './model/slot-clock.js';
 import type { StateMachine } from './model/state-machine.js';
 import type { SlotRequest } from './requests/request.js';
-import type { Requests } from './requests/request-tracker.js';
+import type { RequestTracker } from './requests/request-tracker.js';
 import type { ServedSlot } from './requests/served-slot.js';
-import type { AckQuestion } from './requests/wait-acks.js';
+import type { AckQuery } from './requests/wait-acks.js';
 import { Serving } from './serving.js';
-import type { SlotDisks, SlotEvent, SlotParts, SlotPeers, SlotSettings, SlotShares } from './slot-deps.js';
-import { type InstallHost, Installs, type ReceivedSnapshot } from './snapshot/install.js';
-import { type ReshapedSlot, Reshaping } from './split-merge.js';
-import { Loader, type LoaderHost } from './state/pool/loader.js';
+import type {
+  SharedSlotResources,
+  SlotDeps,
+  SlotEvent,
+  SlotPeers,
+  SlotSettings,
+  SlotStorage,
+} from './slot-deps.js';
+import { type InstallerDeps, type ReceivedSnapshot, SnapshotInstaller } from './snapshot/install.js';
+import { type SplitMergeSlot, SplitMergeState } from './split-merge.js';
+import { Loader, type LoaderDeps } from './state/pool/loader.js';
 import type { StateMeta } from './state/record-codec.js';
 import type { SlotState } from './state/slot-state.js';
 
-export type { SlotParts, SlotSettings };
+export type { SlotDeps, SlotSettings };
 
 /** The slot's components can't import this class, which imports them. They see it through the interfaces that it implements. */
 export class Slot<R>
-  implements ServedSlot<R>, ApplierHost<R>, LoaderHost, InstallHost, EarlyApplyHost, ReshapedSlot<R>
+  implements ServedSlot<R>, ApplierDeps<R>, LoaderDeps, InstallerDeps, EarlyApplyDeps, SplitMergeSlot<R>
 {
   readonly env: Env;
-  readonly machine: StateMachine<R>;
+  readonly stateMachine: StateMachine<R>;
   readonly settings: SlotSettings;
-  readonly shared: SlotShares;
-  readonly disks: SlotDisks<Slot<R>>;
+  readonly shared: SharedSlotResources;
+  readonly disks: SlotStorage<Slot<R>>;
   readonly peers: SlotPeers<Slot<R>>;
 
   readonly raft: Raft;
@@ -73,12 +80,12 @@ export class Slot<R>
   readonly freezer: Freezer;
   readonly serving: Serving<R>;
   readonly admission: Admission<R>;
-  readonly reshaping: Reshaping<R>;
+  readonly splitMerge: SplitMergeState<R>;
   /** Snapshots that replace state and log. */
-  readonly installs: Installs;
+  readonly installer: SnapshotInstaller;
   /** Applies entries before they are committed; async groups only. */
   private readonly earlyApply: EarlyApply | undefined;
-  private readonly tail: LogTail;
+  private readonly logRetention: LogRetention;
 
   /** The last entry whose effects are in the engine. */
   private durableIndex: number;
@@ -94,23 +101,23 @@ export class Slot<R>
     readonly state: SlotState,
     meta: StateMeta | undefined,
     recovered: RecoveredReplica | undefined,
-    private readonly parts: SlotParts<R, Slot<R>>,
+    private readonly deps: SlotDeps<R, Slot<R>>,
   ) {
-    const { env, machine, settings, shared, disks } = parts;
+    const { env, stateMachine, settings, shared, disks } = deps;
     this.env = env;
-    this.machine = machine;
+    this.stateMachine = stateMachine;
     this.settings = settings;
     this.shared = shared;
     this.disks = disks;
-    this.peers = parts.peers;
+    this.peers = deps.peers;
     const applied = { index: meta?.appliedIndex ?? 0, term: meta?.appliedTerm ?? 0 };
     this.durableIndex = applied.index;
     this.stored = meta && { stateId: state.stateId, meta };
-    this.tail = new LogTail(settings.logTailBytes, () => shared.slotCount, recovered);
-    this.clock = new SlotClock(env, parts.peers.clusterTime);
+    this.logRetention = new LogRetention(settings.logTailBytes, () => shared.slotCount, recovered);
+    this.clock = new SlotClock(env, deps.peers.clusterTime);
     if (meta !== undefined) this.clock.observe(meta.timeMs);
     this.loader = new Loader(this, state);
-    this.installs = new Installs(disks.engine, this);
+    this.installer = new SnapshotInstaller(disks.engine, this);
     this.raft = new Raft({
       id: descriptor.memberId,
       configuration: meta?.configuration ?? initialConfiguration(descriptor),
@@ -121,17 +128,17 @@ export class Slot<R>
       first: recovered === undefined && descriptor.voters[0] === descriptor.memberId,
       nowMs: env.monotonicMs(),
       random: env.random,
-      settings: raftSettings(parts, descriptor),
+      settings: raftSettings(deps, descriptor),
     });
-    this.applier = new Applier(applied, state, machine, this.loader, this);
+    this.applier = new Applier(applied, state, stateMachine, this.loader, this);
     this.freezer = new Freezer(state, this.clock, this.applier, this);
-    this.serving = new Serving(this, parts.channels);
+    this.serving = new Serving(this, deps.pubsub);
     this.admission = this.serving.admission;
     this.earlyApply = descriptor.isAsync ? new EarlyApply(this, recovered?.ledTerms ?? []) : undefined;
-    this.reshaping = new Reshaping(this);
+    this.splitMerge = new SplitMergeState(this);
   }
 
-  get requests(): Requests<R> {
+  get requests(): RequestTracker<R> {
     return this.serving.requests;
   }
 
@@ -140,7 +147,7 @@ export class Slot<R>
   }
 
   get leaderNodeId(): number {
-    return nodeOf(this.raft.status.leader);
+    return nodeIdOf(this.raft.status.leader);
   }
 
   get isLeader(): boolean {
@@ -151,7 +158,7 @@ export class Slot<R>
     return this.isLeader && this.applier.term === this.raft.term;
   }
 
-  get appliedTo(): { readonly index: number; readonly term: number } {
+  get appliedPosition(): { readonly index: number; readonly term: number } {
     return { index: this.applier.index, term: this.applier.term };
   }
 
@@ -166,49 +173,49 @@ export class Slot<R>
   }
 
   /** For WAIT: answers how many other members have an entry of this group on disk. Refused when this replica doesn't lead. */
-  askAcks(question: AckQuestion): void {
-    this.serving.askAcks(question);
+  queryAcks(query: AckQuery): void {
+    this.serving.queryAcks(query);
   }
 
   receive(message: Message): void {
-    if (this.isClosed || this.installs.isInstalling) return;
+    if (this.isClosed || this.installer.isInstalling) return;
     this.raft.step(message, this.now());
     this.wake();
   }
 
   /** Called by the pump's clock, from `tickDueMs` on; cheap when nothing is due. */
   tick(nowMs: number): void {
-    const { requests, acks, dueKeys } = this.serving;
-    const isRaftDue = nowMs >= this.raft.nextTickMs && !this.installs.isInstalling;
+    const { requests, acks, activeExpiry } = this.serving;
+    const isRaftDue = nowMs >= this.raft.nextTickMs && !this.installer.isInstalling;
     if (isRaftDue) this.raft.tick(nowMs);
     requests.expire(nowMs);
     acks.expire(nowMs);
-    dueKeys.checkDue();
+    activeExpiry.checkExpired();
     if (isRaftDue) this.wake();
   }
 
   /** True when nothing waits for the clock and no client for an answer: the pump need not tick the slot until something happens. */
-  get isResting(): boolean {
+  get isQuiesced(): boolean {
     const { acks, requests } = this.serving;
-    const isAsked = requests.outstanding > 0 || acks.waiting.length > 0;
-    return this.raft.nextTickMs === Number.POSITIVE_INFINITY && !isAsked;
+    const hasWaitingClients = requests.outstanding > 0 || acks.waiting.length > 0;
+    return this.raft.nextTickMs === Number.POSITIVE_INFINITY && !hasWaitingClients;
   }
 
   /** Called when a node is gone or unreachable: if it led this group, another leader may be elected, and messages to it may be lost. */
   peerDown(nodeId: number): void {
-    this.admission.blocked?.nodeGone(nodeId);
+    this.admission.blocked?.onNodeDisconnected(nodeId);
     for (const member of this.membersOn(nodeId)) {
       this.raft.unreachable(member, this.now());
-      const turn = campaignTurn(this.raft.status.configuration, this.descriptor, member);
-      this.raft.suspectLeader(member, turn * this.settings.campaignStaggerMs, this.now());
+      const rank = campaignRank(this.raft.status.configuration, this.descriptor, member);
+      this.raft.suspectLeader(member, rank * this.settings.campaignStaggerMs, this.now());
       this.wake();
     }
   }
 
   /** Until `untilMs` no member counts as lost for being silent. */
-  beLenient(untilMs: number): void {
-    this.raft.beLenient(untilMs, this.now());
-    this.planTick();
+  suspendPeerTimeouts(untilMs: number): void {
+    this.raft.extendGracePeriod(untilMs, this.now());
+    this.updateTickDue();
   }
 
   /** Whether the group has a member on that node. */
@@ -224,15 +231,15 @@ export class Slot<R>
     }
   }
 
-  transferTo(nodeId: number): boolean {
-    const target = this.raft.status.configuration.voters.find((member) => nodeOf(member) === nodeId);
+  transferLeadershipTo(nodeId: number): boolean {
+    const target = this.raft.status.configuration.voters.find((member) => nodeIdOf(member) === nodeId);
     const started = target !== undefined && this.raft.transferLeadership(target, this.now());
     this.wake();
     return started;
   }
 
   /** Wakes a sleeping group that this replica leads, though no request has come. */
-  wakeGroup(): void {
+  unquiesce(): void {
     this.raft.wakeGroup(this.now());
     this.wake();
   }
@@ -245,7 +252,7 @@ export class Slot<R>
   }
 
   get wantsToPropose(): boolean {
-    return this.serving.proposals.wanted;
+    return this.serving.proposals.hasWork;
   }
 
   /**
@@ -253,39 +260,39 @@ export class Slot<R>
    * hold stamps of former leaders that this clock has not seen, and slot time would go back.
    */
   proposeWaiting(): void {
-    if (this.mayBeReshaping && this.reshaping.isHeld) return;
+    if (this.maySplitOrMerge && this.splitMerge.blocksWrites) return;
     if (this.wantsToPropose && this.serving.clockCorrection.check()) return;
     if (this.isLeaderUpToDate) this.serving.proposals.proposeAll();
   }
 
   /** Handles all that Raft has ready, applies and answers. Records to be saved, and the actions that wait for them, go into `batch`. */
-  collect(batch: SaveBatch): void {
-    this.serving.askReadIndex();
-    let owesAck = false;
+  handleReady(batch: SaveBatch): void {
+    this.serving.requestReadIndex();
+    let mustAckFirst = false;
     for (let ready = this.raft.ready(); ready !== undefined; ready = this.raft.ready()) {
-      this.handle(ready, batch);
-      owesAck ||= this.isAcknowledging(ready);
+      this.processReady(ready, batch);
+      mustAckFirst ||= this.hasEntriesToAck(ready);
     }
-    this.earlyApply?.rollBackIfCut();
-    if (!owesAck && !this.earlyApply?.isGoingBack) this.applier.turn();
-    this.earlyApply?.decide();
-    if (this.mayBeReshaping) this.reshaping.turn();
-    if (this.installs.waiting) this.installs.turn(batch.records, batch.afterSave);
-    this.serving.answer();
-    this.planTick();
+    this.earlyApply?.rollBackIfTruncated();
+    if (!mustAckFirst && !this.earlyApply?.isRollingBack) this.applier.applyAvailable();
+    this.earlyApply?.resolveLostWrites();
+    if (this.maySplitOrMerge) this.splitMerge.afterApply();
+    if (this.installer.isPending) this.installer.advance(batch.records, batch.afterSave);
+    this.serving.serveReady();
+    this.updateTickDue();
   }
 
   /** Freezes the state for a checkpoint; undefined when it must wait or there is nothing new. */
   freeze(): ReturnType<Freezer['freeze']> {
-    if (this.isClosed || this.installs.isOutdated || this.earlyApply?.isGoingBack) return undefined;
+    if (this.isClosed || this.installer.isMemoryOutdated || this.earlyApply?.isRollingBack) return undefined;
     const freeze = this.freezer.freeze(this.durableIndex);
     // Even without a checkpoint, log may be freed: the slot's share of the tail may have shrunk, or a follower may no longer need it.
-    if (freeze === undefined) this.releaseLog();
+    if (freeze === undefined) this.compactLog();
     return freeze;
   }
 
   /** Called when the checkpoint is in the engine, synced: the log up to it is no longer needed for recovery. */
-  checkpointed(meta: StateMeta, stateId: number): void {
+  onCheckpointed(meta: StateMeta, stateId: number): void {
     const { durableIndex } = this;
     const { appliedIndex } = meta;
     invariant(appliedIndex >= durableIndex, 'a checkpoint is older than the last', {
@@ -304,79 +311,82 @@ export class Slot<R>
   thaw(): void {
     this.freezer.thaw();
     this.loader.trim();
-    this.releaseLog();
+    this.compactLog();
     this.wake();
   }
 
   /** Called when the transfer of a snapshot to `member` has ended. */
-  snapshotReported(member: MemberId, ok: boolean): void {
+  reportSnapshot(member: MemberId, ok: boolean): void {
     this.raft.snapshotReported(member, ok);
     this.wake();
   }
 
   /** Called when a leader offers a snapshot. False when this replica needs none, or the leader is of another term. */
-  offered(message: Extract<Message, { kind: 'snapshot' }>): boolean {
+  onSnapshotOffered(message: Extract<Message, { kind: 'snapshot' }>): boolean {
     this.receive(message);
-    return this.wantsSnapshot(message.term, message.mark.index);
+    return this.wantsSnapshot(message.term, message.metadata.index);
   }
 
   /** Closes the replica. Requests that are not in the log are refused; the outcome of logged ones is unknown. */
   close(): void {
     this.isClosed = true;
-    this.installs.close();
+    this.installer.close();
     this.serving.close();
     this.loader.close();
   }
 
   /** Wakes the slot for the pump's next turn. */
   wake(): void {
-    this.parts.pump.wake(this);
+    this.deps.scheduler.wake(this);
   }
 
   wakeLast(): void {
-    this.parts.pump.wakeLast(this);
+    this.deps.scheduler.wakeLast(this);
   }
 
   wakeToPropose(): void {
-    this.parts.pump.wakeToPropose(this);
+    this.deps.scheduler.wakeToPropose(this);
   }
 
   mayApply(): boolean {
-    return this.parts.pump.mayApply(this);
+    return this.deps.scheduler.mayApply(this);
   }
 
   /** Whether no further entry may be begun: the state is about to be replaced, or too much of it is dirty. */
   mustWaitToApply(): boolean {
-    if (this.installs.waiting || (this.mayBeReshaping && this.state.own.isChanging)) return true;
-    return this.disks.checkpointer.mustWait(this);
+    if (this.installer.isPending || (this.maySplitOrMerge && this.state.ownership.needsHandover)) return true;
+    return this.disks.checkpointer.shouldStallWrites(this);
   }
 
-  isTurnSpent(): boolean {
-    return isTurnSpent(this.env);
+  shouldYield(): boolean {
+    return isLoopBudgetSpent(this.env);
   }
 
-  announceBusy(forMs: number): void {
-    this.peers.announceBusy(forMs);
+  announceStall(forMs: number): void {
+    this.peers.announceStall(forMs);
   }
 
-  hasNoRoomFor(group: Group): boolean {
-    return this.disks.pressure.refuses(this, group);
+  isDiskFullFor(body: RequestBody): boolean {
+    return this.disks.pressure.rejects(this, body);
   }
 
   report(event: SlotEvent): void {
-    this.parts.onEvent(this, event);
+    this.deps.onEvent(this, event);
   }
 
-  fatal(why: unknown): void {
-    this.report({ kind: 'failed', why });
+  fatal(error: unknown): void {
+    this.report({ kind: 'failed', error });
   }
 
   /** False while no split or merge is under way, as is usual. */
-  private get mayBeReshaping(): boolean {
-    const { newSlot, mergeSource, mergeTarget } = this.state.own;
-    const { isWaiting, hasMisdirected, hasPendingStep } = this.reshaping;
+  private get maySplitOrMerge(): boolean {
+    const { newSlot, mergeSource, mergeTarget } = this.state.ownership;
+    const { isPaused, hasOutOfRangeRequests, hasPendingCommand } = this.splitMerge;
     return (
-      isWaiting || hasMisdirected || hasPendingStep || (newSlot ?? mergeSource ?? mergeTarget) !== undefined
+      isPaused ||
+      hasOutOfRangeRequests ||
+      hasPendingCommand ||
+      (newSlot ?? mergeSource ?? mergeTarget) !== undefined
     );
   }
 
@@ -385,20 +395,23 @@ export class Slot<R>
   }
 
   /** Computes `tickDueMs` anew. Must be called whenever anything may have changed. */
-  private planTick(): void {
-    const { acks, requests, dueKeys } = this.serving;
-    const needsEveryTick = acks.waiting.length > 0 || (this.state.usesExpiry && dueKeys.isWatching);
+  private updateTickDue(): void {
+    const { acks, requests, activeExpiry } = this.serving;
+    const needsEveryTick = acks.waiting.length > 0 || (this.state.usesExpiry && activeExpiry.isActive);
     this.tickDueMs = needsEveryTick ? 0 : Math.min(this.raft.nextTickMs, requests.nextDeadlineMs);
   }
 
   private membersOn(nodeId: number): MemberId[] {
-    return membersOf(this.raft.status.configuration).filter((member) => nodeOf(member) === nodeId);
+    return membersOf(this.raft.status.configuration).filter((member) => nodeIdOf(member) === nodeId);
   }
 
   /** Frees the entries that a checkpoint covers, except those kept for followers that lag (log-compaction.ts). */
-  private releaseLog(): void {
-    const upTo = this.tail.releasable(this.durableIndex, this.peers.snapshots.needed(this));
-    if (upTo === 0 || this.reshaping.keepsLog) return;
+  private compactLog(): void {
+    const upTo = this.logRetention.advanceCompactionIndex(
+      this.durableIndex,
+      this.peers.snapshots.retentionNeed(this),
+    );
+    if (upTo === 0 || this.splitMerge.blocksLogCompaction) return;
     const { durableIndex } = this;
     invariant(upTo <= durableIndex, 'the log is freed beyond the checkpoint', { upTo, durableIndex });
     this.raft.compact(upTo);
@@ -406,25 +419,25 @@ export class Slot<R>
   }
 
   /** Handles a Ready in the order of raft/ready.ts: messages now, then records, then what depends on them once they are saved. */
-  private handle(ready: Ready, batch: SaveBatch): void {
-    if (ready.forgottenIndex > 0) return this.fatal(forgotten(ready.forgottenIndex, this.status));
-    if (ready.conflictIndex > 0) return this.fatal(lostCommits(ready.conflictIndex, this.status));
+  private processReady(ready: Ready, batch: SaveBatch): void {
+    if (ready.lostAckedIndex > 0) return this.fatal(lostAckedEntryError(ready.lostAckedIndex, this.status));
+    if (ready.conflictIndex > 0) return this.fatal(lostCommitsError(ready.conflictIndex, this.status));
     for (const message of ready.messages) this.peers.send(this, message);
-    const records = recordsOf(ready, this.replicaId);
+    const records = recordsToPersist(ready, this.replicaId);
     const last = ready.entries.at(-1);
-    for (const entry of ready.entries) this.tail.appended(entry.index, entry.data.length);
-    if (this.earlyApply !== undefined) this.earlyApply.handle(ready, records, batch);
+    for (const entry of ready.entries) this.logRetention.onAppended(entry.index, entry.data.length);
+    if (this.earlyApply !== undefined) this.earlyApply.addToBatch(ready, records, batch);
     else pushAll(batch.records, records);
-    const after = records.length > 0 ? batch.afterSave : batch.afterEarlier;
-    if (last !== undefined || ready.messagesAfterSave.length > 0) after.push(() => this.afterSave(ready));
+    const callbacks = records.length > 0 ? batch.afterSave : batch.afterEarlier;
+    if (last !== undefined || ready.messagesAfterSave.length > 0) callbacks.push(() => this.afterSave(ready));
     this.applier.addCommitted(ready.committed);
     for (const read of ready.reads) {
-      if (read.kind === 'ready') this.requests.readIndexKnown(read.context, read.index, read.leased);
-      else this.requests.readIndexRefused(read.context);
+      if (read.kind === 'ready') this.requests.onReadIndex(read.context, read.index, read.leased);
+      else this.requests.onReadIndexRejected(read.context);
     }
     for (const load of ready.loads) void this.loadEntries(load);
-    for (const member of ready.snapshotsWanted) this.peers.snapshots.wanted(this, member);
-    if (ready.status !== undefined) this.roleChanged(ready.status);
+    for (const member of ready.snapshotsNeeded) this.peers.snapshots.onSnapshotNeeded(this, member);
+    if (ready.status !== undefined) this.onStatusChanged(ready.status);
   }
 
   private afterSave(ready: Ready): void {
@@ -433,7 +446,7 @@ export class Slot<R>
     if (last !== undefined) this.raft.saved(last.index, last.term);
     for (const message of ready.messagesAfterSave) this.peers.send(this, message);
     // The acknowledgement leaves at the end of this turn of the event loop.
-    if (this.isAcknowledging(ready)) this.wakeLast();
+    if (this.hasEntriesToAck(ready)) this.wakeLast();
     else this.wake();
   }
 
@@ -441,26 +454,26 @@ export class Slot<R>
    * Whether this replica is a follower with new entries to save. It then acknowledges them first and applies afterwards: the leader's clients wait
    * for the acknowledgement, and the news that the previous entry is committed comes in the same message.
    */
-  private isAcknowledging({ entries }: Ready): boolean {
+  private hasEntriesToAck({ entries }: Ready): boolean {
     return entries.length > 0 && !this.isLeader;
   }
 
-  private roleChanged(status: RaftStatus): void {
+  private onStatusChanged(status: RaftStatus): void {
     if (status.role === 'leader') {
-      this.serving.lead(status);
+      this.serving.becomeLeader(status);
       for (const member of membersOf(status.configuration))
-        if (this.peers.isDown(nodeOf(member))) this.raft.unreachable(member, this.now());
+        if (this.peers.isDown(nodeIdOf(member))) this.raft.unreachable(member, this.now());
     } else {
-      this.serving.follow();
+      this.serving.becomeFollower();
     }
-    this.applier.forgetWritten();
+    this.applier.clearWritten();
     this.report({ kind: 'statusChanged' });
   }
 
   /** Reads old entries for a follower that lags. If that fails, Raft gets none and asks again. */
   private async loadEntries(load: EntryLoad): Promise<void> {
-    const entries = await this.disks.binlog.read(this.replicaId, load.from, load.bytesMax).catch((why) => {
-      this.env.log.warn('log entries could not be read for a follower', { why: String(why), ...load });
+    const entries = await this.disks.binlog.read(this.replicaId, load.from, load.bytesMax).catch((error) => {
+      this.env.log.warn('log entries could not be read for a follower', { why: String(error), ...load });
       return [];
     });
     if (this.isClosed) return;
@@ -468,71 +481,75 @@ export class Slot<R>
     this.wake();
   }
 
-  entryApplied(entry: BinlogEntry, run: EntryRun<R> | undefined): void {
-    if (run !== undefined) this.serving.clockCorrection.applied(run.entry);
-    if (run !== undefined && this.isLeader) this.shared.figures.keysExpired += run.expired;
-    const first = run?.entry.groups[0];
-    if (first?.kind === 'step' && first.step.kind === 'digest')
-      this.report({ kind: 'digestDue', step: first.step });
-    if (run !== undefined && this.isLeader) this.shared.figures.fieldsExpired += run.expiredFields;
-    this.serving.applied(entry, run);
+  onEntryApplied(entry: BinlogEntry, execution: EntryExecution<R> | undefined): void {
+    if (execution !== undefined) this.serving.clockCorrection.onEntryApplied(execution.entry);
+    if (execution !== undefined && this.isLeader) this.shared.stats.keysExpired += execution.expiredKeys;
+    const first = execution?.entry.bodies[0];
+    if (first?.kind === 'step' && first.command.kind === 'digest')
+      this.report({ kind: 'digestDue', command: first.command });
+    if (execution !== undefined && this.isLeader) this.shared.stats.fieldsExpired += execution.expiredFields;
+    this.serving.onEntryApplied(entry, execution);
   }
 
-  entrySettled(entry: BinlogEntry): void {
+  onEntrySettled(entry: BinlogEntry): void {
     this.raft.applied(entry.index);
-    if (entry.kind === 'command') this.clock.settled();
+    if (entry.kind === 'command') this.clock.onCommitted();
     // Only a state that was applied early can be frozen before its last entry is committed.
-    if (this.earlyApply !== undefined) this.freezer.settled(entry.index);
+    if (this.earlyApply !== undefined) this.freezer.onSettled(entry.index);
     this.report({ kind: 'entryApplied', entry });
-    if (this.state.usesExpiry) this.serving.dueKeys.entryApplied();
+    if (this.state.usesExpiry) this.serving.activeExpiry.onEntryApplied();
   }
 
   /** Whether reads may run: only between entries, so that none sees half of one, and on a follower only if all that is applied is committed. */
   mayRead(): boolean {
     const { applier, earlyApply } = this;
-    if (applier.isMidEntry || earlyApply?.isGoingBack || (this.mayBeReshaping && this.reshaping.holdsReads))
+    if (
+      applier.isMidEntry ||
+      earlyApply?.isRollingBack ||
+      (this.maySplitOrMerge && this.splitMerge.blocksReads)
+    )
       return false;
     return !applier.hasUncommitted || this.isLeader;
   }
 
   /** Whether a snapshot up to `index`, from the leader of `term`, is of use. */
   wantsSnapshot(term: number, index: number): boolean {
-    if (this.isClosed || this.installs.isInstalling) return false;
+    if (this.isClosed || this.installer.isInstalling) return false;
     const { status } = this.raft;
     return status.term === term && status.commitIndex < index;
   }
 
   /** Switches memory to the snapshot. The binlog's mark and the engine's pointer name it already. */
-  switchTo({ stateId, meta, resident }: ReceivedSnapshot): void {
+  switchToSnapshot({ stateId, meta, resident }: ReceivedSnapshot): void {
     if (this.isClosed) return;
     const { appliedIndex: index, appliedTerm: term, configuration } = meta;
     const { settledIndex } = this.applier;
     invariant(index > settledIndex, 'a snapshot would undo committed entries', { index, settledIndex });
-    invariant(this.installs.isInstalling, 'memory switches to a snapshot without its mark', { index });
-    this.earlyApply?.replaced({ index, term });
+    invariant(this.installer.isInstalling, 'memory switches to a snapshot without its mark', { index });
+    this.earlyApply?.onSnapshot({ index, term });
     this.freezer.drop();
     this.state.replace(stateId, meta.keys, resident);
     if (meta.timeMs < this.clock.lastStampMs) this.clock.stepBack(meta.timeMs);
     else this.clock.observe(meta.timeMs);
-    this.applier.jumpTo({ index, term });
+    this.applier.resetToSnapshot({ index, term });
     this.durableIndex = index;
     this.stored = { stateId, meta };
-    this.tail.restart(index);
+    this.logRetention.resetToSnapshot(index);
     this.raft.restored({ index, term, configuration });
-    this.serving.replaced(index);
-    this.peers.snapshots.installed(this);
+    this.serving.onSnapshotInstalled(index);
+    this.peers.snapshots.onInstalled(this);
   }
 }
 
 /** Raft's settings for one group: the node's memory limit is divided among the slots that it has at the moment. */
 function raftSettings(
-  { settings, shared }: Pick<SlotParts<unknown, unknown>, 'settings' | 'shared'>,
+  { settings, shared }: Pick<SlotDeps<unknown, unknown>, 'settings' | 'shared'>,
   { memberId, isAsync }: ReplicaDescriptor,
 ): RaftSettings {
   return {
     ...settings.raft,
     sendEveryMs: isAsync ? settings.raft.sendEveryMs : 0,
-    placeOf: (member) => ringDistance(nodeOf(memberId), nodeOf(member)),
+    followerRank: (member) => ringDistance(nodeIdOf(memberId), nodeIdOf(member)),
     get memoryBytesMax() {
       return settings.raft.memoryBytesMax / shared.slotCount;
     },

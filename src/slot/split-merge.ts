@@ -10,14 +10,14 @@ import type { Raft } from '../raft/raft.js';
 import { maxOf } from '../util/lists.js';
 import type { Applier } from './apply/applier.js';
 import type { StoredState } from './checkpoint/stored-states.js';
-import type { Step } from './model/internal-commands.js';
+import type { InternalCommand } from './model/internal-commands.js';
 import type { Serving } from './serving.js';
-import type { Resident } from './state/pool/resident.js';
+import type { ResidentState } from './state/pool/resident.js';
 import type { StateMeta } from './state/record-codec.js';
 import type { SlotState } from './state/slot-state.js';
 
 /** The slot (slot.ts) as this file sees it. `stored` is replaced together with its state. */
-export interface ReshapedSlot<R> {
+export interface SplitMergeSlot<R> {
   readonly state: SlotState;
   readonly raft: Raft;
   readonly applier: Applier<R>;
@@ -29,55 +29,60 @@ export interface ReshapedSlot<R> {
   wakeToPropose(): void;
 }
 
-export class Reshaping<R> {
-  /** True from `hold` until `letGo`. */
-  isWaiting = false;
+export class SplitMergeState<R> {
+  /** True from `hold` until `resumeWrites`. */
+  isPaused = false;
   /** True from the `handoverDue` event until `done`, so that the node is asked only once. */
-  private isAsked = false;
+  private isHandoverRequested = false;
   /** True while requests wait for keys that the applied state doesn't own: committed entries that are not applied yet may change that. */
-  hasMisdirected = false;
+  hasOutOfRangeRequests = false;
   /** An upper bound for the index of the last entry that was proposed here. */
   private proposedIndex = 0;
   /**
    * True from the proposal of a step until it is applied or this replica stops leading. Writes wait meanwhile, even if the attempt has been
    * abandoned: they were checked against the old range, and would be logged behind the step that changes it.
    */
-  hasPendingStep = false;
+  hasPendingCommand = false;
 
-  constructor(private readonly slot: ReshapedSlot<R>) {}
+  constructor(private readonly slot: SplitMergeSlot<R>) {}
 
   /** True while new writes wait, and go into no entry. */
-  get isHeld(): boolean {
-    return this.isWaiting || this.hasPendingStep || this.holdsReads;
+  get blocksWrites(): boolean {
+    return this.isPaused || this.hasPendingCommand || this.blocksReads;
   }
 
   /** True while a read would miss keys that are leaving or have not arrived. It waits for the change, and is then routed again. */
-  get holdsReads(): boolean {
-    const { isChanging, isLeaving } = this.slot.state.own;
-    return this.hasMisdirected || isChanging || isLeaving;
+  get blocksReads(): boolean {
+    const { needsHandover, isMergingAway } = this.slot.state.ownership;
+    return this.hasOutOfRangeRequests || needsHandover || isMergingAway;
   }
 
   /** True while the group's members must not change, because a split or a merge is under way, or may be in unapplied entries. */
   get isBusy(): boolean {
-    const { expectedSource, mergeTarget, isChanging } = this.slot.state.own;
-    return this.isWaiting || !this.knowsItsLog || isChanging || (expectedSource ?? mergeTarget) !== undefined;
+    const { expectedSource, mergeTarget, needsHandover } = this.slot.state.ownership;
+    return (
+      this.isPaused ||
+      !this.hasAppliedProposals ||
+      needsHandover ||
+      (expectedSource ?? mergeTarget) !== undefined
+    );
   }
 
   /** Whether a leader has applied what earlier leaders logged, and what it has proposed itself. */
-  private get knowsItsLog(): boolean {
+  private get hasAppliedProposals(): boolean {
     const { applier, raft } = this.slot;
     return applier.term === raft.term && applier.index >= Math.min(this.proposedIndex, raft.status.lastIndex);
   }
 
   /** True while lagging members need the whole log: no snapshot can be made of rows that another slot has taken in. */
-  get keepsLog(): boolean {
-    return this.slot.state.own.mergeTarget !== undefined;
+  get blocksLogCompaction(): boolean {
+    return this.slot.state.ownership.mergeTarget !== undefined;
   }
 
   /** Whether a request for keys that the slot doesn't own must wait for unapplied entries. If not, it is refused. */
-  holdsMisdirected(): boolean {
-    this.hasMisdirected ||= !this.isUpToDate;
-    return this.hasMisdirected;
+  holdOutOfRangeRequests(): boolean {
+    this.hasOutOfRangeRequests ||= !this.isUpToDate;
+    return this.hasOutOfRangeRequests;
   }
 
   private get isUpToDate(): boolean {
@@ -86,11 +91,11 @@ export class Reshaping<R> {
   }
 
   /** True when the whole log is applied, and no change of members or leader is under way. */
-  get isAtRest(): boolean {
+  get isStable(): boolean {
     const { applier, raft } = this.slot;
     const { configuration, lastIndex, transferringTo } = raft.status;
-    const isPlain = configuration.votersOutgoing.length + configuration.learners.length === 0;
-    return isPlain && transferringTo === 0 && applier.isIdle && applier.index === lastIndex;
+    const isSimpleConfiguration = configuration.votersOutgoing.length + configuration.learners.length === 0;
+    return isSimpleConfiguration && transferringTo === 0 && applier.isIdle && applier.index === lastIndex;
   }
 
   /** At the leader: entries that some member does not have on its disk yet. */
@@ -103,58 +108,58 @@ export class Reshaping<R> {
   }
 
   /** The meta row of the last checkpoint; undefined if the state has changed since. */
-  get writtenMeta(): StateMeta | undefined {
+  get checkpointedMeta(): StateMeta | undefined {
     const { applier, state, stored } = this.slot;
-    const isWritten = stored?.meta.appliedIndex === applier.index && !applier.isMidEntry;
-    return isWritten && !state.hasUnwritten ? stored?.meta : undefined;
+    const isCheckpointed = stored?.meta.appliedIndex === applier.index && !applier.isMidEntry;
+    return isCheckpointed && !state.hasUnwritten ? stored?.meta : undefined;
   }
 
-  isAt(index: number): boolean {
+  isAppliedExactlyTo(index: number): boolean {
     return this.slot.applier.index === index && !this.slot.applier.isMidEntry;
   }
 
-  hold(): void {
-    this.isWaiting = true;
+  pauseWrites(): void {
+    this.isPaused = true;
   }
 
-  letGo(): void {
-    this.isWaiting = false;
+  resumeWrites(): void {
+    this.isPaused = false;
     this.slot.wakeToPropose();
   }
 
   /** Proposes a step of the change: the only thing that is proposed while the slot is held. */
-  propose(step: Step): boolean {
-    const isProposed = this.slot.serving.proposals.proposeOwn(step);
+  propose(command: InternalCommand): boolean {
+    const isProposed = this.slot.serving.proposals.proposeInternal(command);
     this.proposedIndex = this.slot.raft.status.lastIndex;
-    this.hasPendingStep ||= isProposed;
+    this.hasPendingCommand ||= isProposed;
     this.slot.wake();
     return isProposed;
   }
 
   /** Called in each turn, after entries were applied. */
-  turn(): void {
+  afterApply(): void {
     const { applier, raft, serving, state } = this.slot;
-    if (this.hasPendingStep && (raft.kind !== 'leader' || this.knowsItsLog)) {
-      this.hasPendingStep = false;
+    if (this.hasPendingCommand && (raft.kind !== 'leader' || this.hasAppliedProposals)) {
+      this.hasPendingCommand = false;
       this.slot.wakeToPropose();
     }
-    if (state.own.isChanging && !applier.hasUncommitted && !this.isAsked) {
-      this.isAsked = true;
+    if (state.ownership.needsHandover && !applier.hasUncommitted && !this.isHandoverRequested) {
+      this.isHandoverRequested = true;
       this.slot.report({ kind: 'handoverDue' });
     }
-    if (!this.hasMisdirected || !this.isUpToDate) return;
-    this.hasMisdirected = false;
-    serving.moved();
+    if (!this.hasOutOfRangeRequests || !this.isUpToDate) return;
+    this.hasOutOfRangeRequests = false;
+    serving.onRangeChanged();
     this.slot.wakeToPropose();
   }
 
   /** Called when the engine has the new state. */
-  done(stored: StoredState, resident: Resident): void {
+  completeHandover(stored: StoredState, resident: ResidentState): void {
     if (this.slot.isClosed) return;
-    this.isAsked = false;
+    this.isHandoverRequested = false;
     this.slot.state.replace(stored.stateId, stored.meta.keys, resident);
     this.slot.stored = stored;
-    this.slot.serving.moved();
+    this.slot.serving.onRangeChanged();
     this.slot.wakeToPropose();
     this.slot.wake();
   }

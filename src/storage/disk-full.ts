@@ -6,16 +6,16 @@
  * next sync would succeed.
  */
 
-const FULL_CODES: ReadonlySet<unknown> = new Set(['ENOSPC', 'EDQUOT']);
+const DISK_FULL_CODES: ReadonlySet<unknown> = new Set(['ENOSPC', 'EDQUOT']);
 /** Texts of the system's errors: LevelDB reports no codes. */
-const FULL_WORDS = /no space left on device|disk quota exceeded/i;
+const DISK_FULL_MESSAGE = /no space left on device|disk quota exceeded/i;
 
 /** A sync failed. This is final, even if there was no space. */
 export class SyncFailed extends Error {
   override readonly name = 'SyncFailed';
 
-  constructor(path: string, why: unknown) {
-    super(`${path} could not be synced: ${why instanceof Error ? why.message : String(why)}`);
+  constructor(path: string, error: unknown) {
+    super(`${path} could not be synced: ${error instanceof Error ? error.message : String(error)}`);
   }
 }
 
@@ -25,9 +25,9 @@ export class DiskFull extends Error {
 }
 
 /** Whether a write failed because the disk is full, and for no other reason. */
-export function isDiskFull(why: unknown): boolean {
-  if (why instanceof DiskFull) return true;
-  if (!(why instanceof Error) || why instanceof SyncFailed) return false;
-  if ('code' in why && FULL_CODES.has(why.code)) return true;
-  return FULL_WORDS.test(why.message) || (why.cause !== undefined && isDiskFull(why.cause));
+export function isDiskFull(error: unknown): boolean {
+  if (error instanceof DiskFull) return true;
+  if (!(error instanceof Error) || error instanceof SyncFailed) return false;
+  if ('code' in error && DISK_FULL_CODES.has(error.code)) return true;
+  return DISK_FULL_MESSAGE.test(error.message) || (error.cause !== undefined && isDiskFull(error.cause));
 }

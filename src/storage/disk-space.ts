@@ -13,30 +13,30 @@
 import { DiskFull, isDiskFull } from './disk-full.js';
 import type { Files } from './files.js';
 
-export const AMPLE = 0;
-export const LOW = 1;
-export const RESERVED = 2;
-export const STARVED = 3;
+export const DISK_OK = 0;
+export const DISK_LOW = 1;
+export const DISK_CRITICAL = 2;
+export const DISK_FULL = 3;
 /** Levels of free space; a larger one is worse. */
-export type Space = typeof AMPLE | typeof LOW | typeof RESERVED | typeof STARVED;
+export type DiskState = typeof DISK_OK | typeof DISK_LOW | typeof DISK_CRITICAL | typeof DISK_FULL;
 
-export const RESERVED_SHARE = 0.5;
-const RESUME_FACTOR = 1.25;
+export const CRITICAL_FRACTION = 0.5;
+const HYSTERESIS_FACTOR = 1.25;
 const SAMPLE_BYTES_MAX = 16 * 1024 * 1024;
 const SAMPLE_BYTES_MIN = 64 * 1024;
 /** Samples between the mark and a full disk, if only the log grew. */
-const SAMPLES_A_MARK = 16;
+const SAMPLES_PER_WATERMARK = 16;
 const SAMPLE_MS_MIN = 100;
 const SAMPLE_MS_MAX = 2000;
 /** Assumed speed of the fastest writer. */
 const WRITER_BYTES_PER_MS = (1024 * 1024 * 1024) / 1000;
 
-export class DiskGauge {
+export class DiskSpaceMonitor {
   /** Free bytes at the last sample. */
   freeBytes = Number.POSITIVE_INFINITY;
   /** True while the log waits for space; set by its writer. */
-  starved = false;
-  private level: Space = AMPLE;
+  isWriteBlocked = false;
+  private level: DiskState = DISK_OK;
   private sinceSampleBytes = 0;
   private readonly sampleBytes: number;
 
@@ -44,23 +44,23 @@ export class DiskGauge {
     private readonly files: Pick<Files, 'freeBytes'>,
     private readonly freeBytesMin: number,
   ) {
-    const share = freeBytesMin / SAMPLES_A_MARK;
-    this.sampleBytes = Math.max(SAMPLE_BYTES_MIN, Math.min(SAMPLE_BYTES_MAX, share));
+    const stepBytes = freeBytesMin / SAMPLES_PER_WATERMARK;
+    this.sampleBytes = Math.max(SAMPLE_BYTES_MIN, Math.min(SAMPLE_BYTES_MAX, stepBytes));
   }
 
-  get space(): Space {
-    return this.starved ? STARVED : this.level;
+  get diskState(): DiskState {
+    return this.isWriteBlocked ? DISK_FULL : this.level;
   }
 
   /** Time from the last sample to the next one by the clock. */
   get sampleAfterMs(): number {
-    if (this.space !== AMPLE) return SAMPLE_MS_MIN;
-    const aboveBytes = this.freeBytes - this.freeBytesMin * RESERVED_SHARE;
-    return Math.max(SAMPLE_MS_MIN, Math.min(SAMPLE_MS_MAX, aboveBytes / WRITER_BYTES_PER_MS));
+    if (this.diskState !== DISK_OK) return SAMPLE_MS_MIN;
+    const headroomBytes = this.freeBytes - this.freeBytesMin * CRITICAL_FRACTION;
+    return Math.max(SAMPLE_MS_MIN, Math.min(SAMPLE_MS_MAX, headroomBytes / WRITER_BYTES_PER_MS));
   }
 
   /** Called with the number of bytes written. It may take a sample, which the log doesn't wait for. */
-  wrote(bytes: number): void {
+  recordWrite(bytes: number): void {
     this.sinceSampleBytes += bytes;
     if (this.sinceSampleBytes >= this.sampleBytes) void this.sample();
   }
@@ -73,12 +73,12 @@ export class DiskGauge {
     } catch {
       return;
     }
-    if (this.isBelow(RESERVED, this.freeBytesMin * RESERVED_SHARE)) this.level = RESERVED;
-    else this.level = this.isBelow(LOW, this.freeBytesMin) ? LOW : AMPLE;
+    if (this.isBelow(DISK_CRITICAL, this.freeBytesMin * CRITICAL_FRACTION)) this.level = DISK_CRITICAL;
+    else this.level = this.isBelow(DISK_LOW, this.freeBytesMin) ? DISK_LOW : DISK_OK;
   }
 
-  private isBelow(level: Space, markBytes: number): boolean {
-    return this.freeBytes < markBytes * (this.level >= level ? RESUME_FACTOR : 1);
+  private isBelow(level: DiskState, watermarkBytes: number): boolean {
+    return this.freeBytes < watermarkBytes * (this.level >= level ? HYSTERESIS_FACTOR : 1);
   }
 }
 
@@ -87,17 +87,17 @@ export class DiskGauge {
 // Between two attempts the beginning of the write is removed, so that the write is done as a whole or not at all, and nothing is on the disk that was not
 // acknowledged. Any other failure, also of the removal, goes to the caller.
 
-interface Waiting {
+interface BlockedWrite {
   readonly bytes: number;
   readonly resolve: () => void;
-  readonly reject: (why: Error) => void;
+  readonly reject: (error: Error) => void;
 }
 
-export class DiskRoom {
-  private waiting: Waiting | undefined;
+export class DiskFullRetrier {
+  private blockedWrite: BlockedWrite | undefined;
   private closed = false;
 
-  constructor(private readonly gauge: DiskGauge) {}
+  constructor(private readonly monitor: DiskSpaceMonitor) {}
 
   /** Runs a write, one at a time. `bytes`: its size. */
   async write<Result>(
@@ -109,27 +109,27 @@ export class DiskRoom {
       for (;;) {
         const result = await this.attempt(work, undo);
         if (result !== undefined) return result.value;
-        await this.untilRoomFor(bytes);
+        await this.waitForSpace(bytes);
       }
     } finally {
-      this.gauge.starved = false;
+      this.monitor.isWriteBlocked = false;
     }
   }
 
   /** Takes a sample. A waiting write is tried again if there is space. */
   async sample(): Promise<void> {
-    await this.gauge.sample();
-    const { waiting } = this;
-    if (waiting === undefined || this.gauge.freeBytes < waiting.bytes) return;
-    this.waiting = undefined;
-    waiting.resolve();
+    await this.monitor.sample();
+    const { blockedWrite } = this;
+    if (blockedWrite === undefined || this.monitor.freeBytes < blockedWrite.bytes) return;
+    this.blockedWrite = undefined;
+    blockedWrite.resolve();
   }
 
   /** Rejects the waiting write, and all later ones that would wait. */
   close(): void {
     this.closed = true;
-    this.waiting?.reject(new DiskFull('closed while the disk was full'));
-    this.waiting = undefined;
+    this.blockedWrite?.reject(new DiskFull('closed while the disk was full'));
+    this.blockedWrite = undefined;
   }
 
   private async attempt<Result>(
@@ -138,18 +138,18 @@ export class DiskRoom {
   ): Promise<{ readonly value: Result } | undefined> {
     try {
       return { value: await work() };
-    } catch (why) {
-      if (!isDiskFull(why)) throw why;
+    } catch (error) {
+      if (!isDiskFull(error)) throw error;
     }
-    this.gauge.starved = true;
+    this.monitor.isWriteBlocked = true;
     await undo();
     return undefined;
   }
 
-  private untilRoomFor(bytes: number): Promise<void> {
+  private waitForSpace(bytes: number): Promise<void> {
     if (this.closed) return Promise.reject(new DiskFull('the disk is full'));
     return new Promise((resolve, reject) => {
-      this.waiting = { bytes, resolve, reject };
+      this.blockedWrite = { bytes, resolve, reject };
     });
   }
 }

@@ -7,21 +7,24 @@ import { statfs } from 'node:fs/promises';
 import { promisify } from 'node:util';
 
 /** Answers a function that tells the bytes which are free for this process below `root`. */
-export function freeBytesOf(root: string, fragmentBytes = askFragmentBytes): () => Promise<number> {
-  let known: number | undefined;
+export function createFreeSpaceProbe(
+  root: string,
+  fragmentBytes = queryFragmentBytes,
+): () => Promise<number> {
+  let cachedFragmentBytes: number | undefined;
   return async () => {
     const { bavail, bsize } = await statfs(root);
     // Once: it belongs to the file system.
-    known ??= (await fragmentBytes(root)) ?? bsize;
-    return bavail * known;
+    cachedFragmentBytes ??= (await fragmentBytes(root)) ?? bsize;
+    return bavail * cachedFragmentBytes;
   };
 }
 
 /** Undefined where there is no such program. */
-async function askFragmentBytes(root: string): Promise<number | undefined> {
+async function queryFragmentBytes(root: string): Promise<number | undefined> {
   if (process.platform !== 'linux') return undefined;
-  const asked = promisify(execFile)('stat', ['--file-system', '--format=%S', root]);
-  const bytes = await asked.then(
+  const output = promisify(execFile)('stat', ['--file-system', '--format=%S', root]);
+  const bytes = await output.then(
     ({ stdout }) => Number(stdout),
     () => Number.NaN,
   );

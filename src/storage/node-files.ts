@@ -18,11 +18,11 @@
 import { constants, write, writeSync } from 'node:fs';
 import { type FileHandle, mkdir, open, readdir, rename, unlink } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { small } from '../util/bytes.js';
-import { syncFolder } from '../util/sync-directory.js';
+import { toSmi } from '../util/bytes.js';
+import { syncDirectory } from '../util/sync-directory.js';
 import { isDiskFull, SyncFailed } from './disk-full.js';
 import type { AppendFile, Files } from './files.js';
-import { freeBytesOf } from './free-bytes.js';
+import { createFreeSpaceProbe } from './free-bytes.js';
 
 export interface NodeFilesOptions {
   /** `onWrite`: appends are durable by themselves. `onCall`: fdatasync in `sync`. */
@@ -37,31 +37,32 @@ const SMALL_APPEND_BYTES = 64 * 1024;
 
 /** `root` must exist. */
 export function nodeFiles(root: string, options: NodeFilesOptions = {}): Files {
-  const at = (path: string): string => join(root, path);
+  const resolvePath = (path: string): string => join(root, path);
   const sync = options.sync ?? (process.platform === 'linux' ? 'onWrite' : 'onCall');
   const zerosAheadBytes = options.zerosAheadBytes ?? ZEROS_AHEAD_BYTES;
   const openToAppend = async (path: string, flags: number): Promise<AppendFile> => {
-    const durable = sync === 'onWrite' ? constants.O_DSYNC : 0;
-    const handle = await open(at(path), constants.O_WRONLY | durable | flags);
+    const syncFlag = sync === 'onWrite' ? constants.O_DSYNC : 0;
+    const handle = await open(resolvePath(path), constants.O_WRONLY | syncFlag | flags);
     const { size } = await handle.stat();
-    const openPlain = sync === 'onWrite' ? () => open(at(path), constants.O_WRONLY) : undefined;
-    return new NodeAppendFile(handle, path, small(size), openPlain, zerosAheadBytes);
+    const openBuffered = sync === 'onWrite' ? () => open(resolvePath(path), constants.O_WRONLY) : undefined;
+    return new NodeAppendFile(handle, path, toSmi(size), openBuffered, zerosAheadBytes);
   };
   return {
-    makeFolder: async (path) => {
-      await mkdir(at(path), { recursive: true });
-      const left = (await readdir(at(path))).filter((name) => TEMPORARY.test(name));
-      for (const name of left) await unlink(join(at(path), name));
+    createDirectory: async (path) => {
+      await mkdir(resolvePath(path), { recursive: true });
+      const leftovers = (await readdir(resolvePath(path))).filter((name) => TEMP_FILE_PATTERN.test(name));
+      for (const name of leftovers) await unlink(join(resolvePath(path), name));
     },
-    list: async (folder) => (await orMissing(readdir(at(folder))))?.sort() ?? [],
+    list: async (directory) => (await undefinedIfMissing(readdir(resolvePath(directory))))?.sort() ?? [],
     create: (path) => openToAppend(path, constants.O_CREAT | constants.O_EXCL),
     open: (path) => openToAppend(path, 0),
-    read: (path, offset, length, room) => readRange(at(path), offset, length, room),
-    readWhole: (path) => orMissing(readRange(at(path), 0, Number.POSITIVE_INFINITY)),
-    writeWhole: (path, bytes) => replaceFile(at(path), bytes),
-    remove: (path) => unlink(at(path)),
-    syncFolder: (folder) => synced(at(folder), syncFolder(at(folder))),
-    freeBytes: freeBytesOf(root),
+    read: (path, offset, length, allocate) => readRange(resolvePath(path), offset, length, allocate),
+    readFile: (path) => undefinedIfMissing(readRange(resolvePath(path), 0, Number.POSITIVE_INFINITY)),
+    writeFileAtomic: (path, bytes) => replaceFile(resolvePath(path), bytes),
+    remove: (path) => unlink(resolvePath(path)),
+    syncDirectory: (directory) =>
+      wrapSyncError(resolvePath(directory), syncDirectory(resolvePath(directory))),
+    freeBytes: createFreeSpaceProbe(root),
   };
 }
 
@@ -69,20 +70,20 @@ class NodeAppendFile implements AppendFile {
   private length: number;
   /** Up to here the file is written, be it with zeros. */
   private writtenBytes: number;
-  private filling: Promise<void> | undefined;
+  private preallocation: Promise<void> | undefined;
   private dirty: boolean;
-  private failed: unknown;
+  private fatalError: unknown;
   /** Without room for them there are none until the next cut. */
   private zerosAheadBytes: number;
   /** For appends that need not be durable by themselves; opened when the first one comes. */
-  private plainHandle: FileHandle | undefined;
+  private bufferedHandle: FileHandle | undefined;
 
   constructor(
     private readonly handle: FileHandle,
     private readonly path: string,
     length: number,
     /** undefined: `handle` is plain itself, and nothing is durable without a sync. */
-    private readonly openPlain: (() => Promise<FileHandle>) | undefined,
+    private readonly openBuffered: (() => Promise<FileHandle>) | undefined,
     private readonly zerosAheadBytesMax: number,
   ) {
     this.zerosAheadBytes = zerosAheadBytesMax;
@@ -93,7 +94,7 @@ class NodeAppendFile implements AppendFile {
   }
 
   private get durableWrites(): boolean {
-    return this.openPlain !== undefined;
+    return this.openBuffered !== undefined;
   }
 
   get lengthBytes(): number {
@@ -106,31 +107,31 @@ class NodeAppendFile implements AppendFile {
   ): Promise<void> {
     const bytes = chunks.reduce((sum, chunk) => sum + chunk.length, 0);
     const end = this.length + bytes;
-    if (this.filling !== undefined && end > this.writtenBytes) await this.filling;
-    if (this.failed !== undefined) throw this.failed;
-    if (bytes <= SMALL_APPEND_BYTES) this.fillAhead(end);
+    if (this.preallocation !== undefined && end > this.writtenBytes) await this.preallocation;
+    if (this.fatalError !== undefined) throw this.fatalError;
+    if (bytes <= SMALL_APPEND_BYTES) this.maybePreallocate(end);
     // Behind unsynced bytes a sync must follow in any case: it covers both.
     this.dirty ||= syncLater || !this.durableWrites;
-    const handle = this.dirty ? await this.plain() : this.handle;
-    if (syncLater && this.filling === undefined && bytes <= SMALL_APPEND_BYTES) {
-      writeAllNow(handle, chunks, this.length);
+    const handle = this.dirty ? await this.getBufferedHandle() : this.handle;
+    if (syncLater && this.preallocation === undefined && bytes <= SMALL_APPEND_BYTES) {
+      writeAllSync(handle, chunks, this.length);
     } else {
       await writeAll(handle, chunks, this.length);
     }
-    if (this.failed !== undefined) throw this.failed;
+    if (this.fatalError !== undefined) throw this.fatalError;
     this.length = end;
     this.writtenBytes = Math.max(this.writtenBytes, end);
   }
 
   async sync(): Promise<void> {
-    if (this.failed !== undefined) throw this.failed;
+    if (this.fatalError !== undefined) throw this.fatalError;
     if (!this.dirty) return;
-    await synced(this.path, this.handle.datasync());
+    await wrapSyncError(this.path, this.handle.datasync());
     this.dirty = !this.durableWrites;
   }
 
   async truncate(lengthBytes: number): Promise<void> {
-    await this.filling;
+    await this.preallocation;
     await this.handle.truncate(lengthBytes);
     this.length = lengthBytes;
     this.writtenBytes = lengthBytes;
@@ -139,37 +140,38 @@ class NodeAppendFile implements AppendFile {
   }
 
   async close(): Promise<void> {
-    await this.filling;
+    await this.preallocation;
     if (this.writtenBytes > this.length) await this.handle.truncate(this.length);
-    await this.plainHandle?.close();
+    await this.bufferedHandle?.close();
     await this.handle.close();
   }
 
-  private async plain(): Promise<FileHandle> {
-    if (this.openPlain === undefined) return this.handle;
-    this.plainHandle ??= await this.openPlain();
-    return this.plainHandle;
+  private async getBufferedHandle(): Promise<FileHandle> {
+    if (this.openBuffered === undefined) return this.handle;
+    this.bufferedHandle ??= await this.openBuffered();
+    return this.bufferedHandle;
   }
 
   /** `end` is where the append under way will end. */
-  private fillAhead(end: number): void {
-    const ahead = this.zerosAheadBytes;
-    if (ahead === 0 || this.filling !== undefined || end + ahead / 2 <= this.writtenBytes) return;
+  private maybePreallocate(end: number): void {
+    const aheadBytes = this.zerosAheadBytes;
+    if (aheadBytes === 0 || this.preallocation !== undefined || end + aheadBytes / 2 <= this.writtenBytes)
+      return;
     const from = Math.max(this.writtenBytes, end);
-    this.filling = this.fill(from, ahead);
+    this.preallocation = this.preallocate(from, aheadBytes);
   }
 
   /** Without room ahead there may still be room for what is appended; any other failure is the file's. */
-  private async fill(from: number, bytes: number): Promise<void> {
+  private async preallocate(from: number, bytes: number): Promise<void> {
     try {
       await writeAll(this.handle, [zeros(bytes)], from);
-      if (!this.durableWrites) await synced(this.path, this.handle.datasync());
+      if (!this.durableWrites) await wrapSyncError(this.path, this.handle.datasync());
       this.writtenBytes = Math.max(this.writtenBytes, from + bytes);
     } catch (error) {
       if (isDiskFull(error)) this.zerosAheadBytes = 0;
-      else this.failed = error;
+      else this.fatalError = error;
     } finally {
-      this.filling = undefined;
+      this.preallocation = undefined;
     }
   }
 }
@@ -191,7 +193,7 @@ async function writeAll(handle: FileHandle, chunks: readonly Uint8Array[], posit
 }
 
 /** The same, before it returns. */
-function writeAllNow({ fd }: FileHandle, chunks: readonly Uint8Array[], position: number): void {
+function writeAllSync({ fd }: FileHandle, chunks: readonly Uint8Array[], position: number): void {
   let at = position;
   for (const chunk of chunks) {
     const end = at + chunk.length;
@@ -220,20 +222,20 @@ async function readRange(
   path: string,
   offset: number,
   length: number,
-  room: (lengthBytes: number) => Buffer = Buffer.allocUnsafe,
+  allocate: (lengthBytes: number) => Buffer = Buffer.allocUnsafe,
 ): Promise<Buffer> {
   const handle = await open(path, 'r');
   try {
     const { size } = await handle.stat();
-    const there = Math.max(0, Math.min(length, size - offset));
-    return await fill(handle, offset, room(there).subarray(0, there));
+    const availableBytes = Math.max(0, Math.min(length, size - offset));
+    return await readFully(handle, offset, allocate(availableBytes).subarray(0, availableBytes));
   } finally {
     await handle.close();
   }
 }
 
 /** Less than all of it at the file's end only. */
-async function fill(handle: FileHandle, offset: number, buffer: Buffer): Promise<Buffer> {
+async function readFully(handle: FileHandle, offset: number, buffer: Buffer): Promise<Buffer> {
   let filled = 0;
   while (filled < buffer.length) {
     const { bytesRead } = await handle.read(buffer, filled, buffer.length - filled, offset + filled);
@@ -244,41 +246,41 @@ async function fill(handle: FileHandle, offset: number, buffer: Buffer): Promise
 }
 
 /** Names that replaceFile gives to files that it has not renamed yet. */
-const TEMPORARY = /^\..+\.tmp$/;
+const TEMP_FILE_PATTERN = /^\..+\.tmp$/;
 
 async function replaceFile(path: string, bytes: Uint8Array): Promise<void> {
   const temporary = join(dirname(path), `.${basename(path)}.tmp`);
   const handle = await open(temporary, 'w');
   try {
     await handle.writeFile(bytes);
-    await synced(path, handle.sync());
-  } catch (why) {
+    await wrapSyncError(path, handle.sync());
+  } catch (error) {
     // What found no room doesn't keep any.
-    if (isDiskFull(why)) await unlink(temporary);
-    throw why;
+    if (isDiskFull(error)) await unlink(temporary);
+    throw error;
   } finally {
     await handle.close();
   }
   await rename(temporary, path);
-  await synced(path, syncFolder(dirname(path)));
+  await wrapSyncError(path, syncDirectory(dirname(path)));
 }
 
 /** A sync that fails is told apart from a write that does: it is never tried again. */
-function synced(path: string, syncing: Promise<void>): Promise<void> {
-  return syncing.catch((why) => {
-    throw new SyncFailed(path, why);
+function wrapSyncError(path: string, syncing: Promise<void>): Promise<void> {
+  return syncing.catch((error) => {
+    throw new SyncFailed(path, error);
   });
 }
 
-async function orMissing<Value>(pending: Promise<Value>): Promise<Value | undefined> {
+async function undefinedIfMissing<Value>(pending: Promise<Value>): Promise<Value | undefined> {
   try {
     return await pending;
   } catch (error) {
-    if (codeOf(error) === 'ENOENT') return undefined;
+    if (errorCode(error) === 'ENOENT') return undefined;
     throw error;
   }
 }
 
-function codeOf(error: unknown): unknown {
+function errorCode(error: unknown): unknown {
   return error instanceof Error && 'code' in error ? error.code : undefined;
 }

@@ -13,13 +13,13 @@ export class FormatError extends Error {
  * only, all objects of that kind are laid out anew, and what was compiled for them is thrown away. One index did so to most of the program
  * (docs/performance.md).
  */
-export function small(value: number): number {
+export function toSmi(value: number): number {
   const integer = value | 0;
   return integer === value ? integer : value;
 }
 
 /** A number of 64 bits from its halves. */
-export function ofHalves(high: number, low: number): number {
+export function joinUint64(high: number, low: number): number {
   return high === 0 ? low : high * 4294967296 + low;
 }
 
@@ -69,12 +69,12 @@ export class ByteWriter {
   varint(value: number): this {
     if (!Number.isSafeInteger(value) || value < 0) throw new FormatError(`not a varint: ${value}`);
     this.reserve(8);
-    let rest = value;
-    while (rest >= 128) {
-      this.buffer[this.used++] = (rest % 128) | 128;
-      rest = Math.floor(rest / 128);
+    let remaining = value;
+    while (remaining >= 128) {
+      this.buffer[this.used++] = (remaining % 128) | 128;
+      remaining = Math.floor(remaining / 128);
     }
-    this.buffer[this.used++] = rest;
+    this.buffer[this.used++] = remaining;
     return this;
   }
 
@@ -91,11 +91,11 @@ export class ByteWriter {
 
   /** As `bytes`, of a string of one character a byte. */
   latin1(value: string): this {
-    return this.varint(value.length).characters(value);
+    return this.varint(value.length).rawLatin1(value);
   }
 
   /** As `raw`, of a string of one character a byte. */
-  characters(value: string): this {
+  rawLatin1(value: string): this {
     this.reserve(value.length);
     this.used += this.buffer.write(value, this.used, 'latin1');
     return this;
@@ -136,25 +136,25 @@ export class ByteReader {
   }
 
   u8(): number {
-    this.need(1);
+    this.ensureAvailable(1);
     return this.buffer[this.position++]!;
   }
 
   u16(): number {
-    this.need(2);
+    this.ensureAvailable(2);
     this.position += 2;
     return this.buffer.readUInt16BE(this.position - 2);
   }
 
   u32(): number {
-    this.need(4);
+    this.ensureAvailable(4);
     this.position += 4;
     return this.buffer.readUInt32BE(this.position - 4);
   }
 
   u64(): number {
     const high = this.u32();
-    const value = ofHalves(high, this.u32());
+    const value = joinUint64(high, this.u32());
     if (!Number.isSafeInteger(value)) throw new FormatError('u64 beyond 2^53');
     return value;
   }
@@ -180,7 +180,7 @@ export class ByteReader {
 
   /** As `bytes`, as a string of one character a byte. */
   latin1(): string {
-    return packed(this.bytes());
+    return toLatin1(this.bytes());
   }
 
   text(): string {
@@ -188,7 +188,7 @@ export class ByteReader {
   }
 
   raw(length: number): Buffer {
-    this.need(length);
+    this.ensureAvailable(length);
     this.position += length;
     return this.buffer.subarray(this.position - length, this.position);
   }
@@ -198,7 +198,7 @@ export class ByteReader {
     if (this.remaining !== 0) throw new FormatError(`${this.remaining} bytes left over`);
   }
 
-  private need(count: number): void {
+  private ensureAvailable(count: number): void {
     if (count > this.remaining) {
       throw new FormatError(`${count} bytes wanted at ${this.position}, ${this.remaining} there`);
     }
@@ -209,25 +209,25 @@ export class ByteReader {
  * A copy where `bytes` would keep something much larger alive, such as a whole log entry. In memory of its own, not of Node's pool:
  * there it would lie between what lives for a moment, and keep 8 KiB of that.
  */
-export function ownBytes(bytes: Buffer): Buffer {
+export function copyIfSmallSlice(bytes: Buffer): Buffer {
   if (bytes.buffer.byteLength <= 2 * bytes.length) return bytes;
-  const own = Buffer.allocUnsafeSlow(bytes.length);
-  bytes.copy(own);
-  return own;
+  const copy = Buffer.allocUnsafeSlow(bytes.length);
+  bytes.copy(copy);
+  return copy;
 }
 
 const NO_BYTES = Buffer.alloc(0);
 
 /** Bytes as a string of one character a byte: compared, hashed and kept without a Buffer's cost. */
-export function packed(bytes: Buffer): string {
+export function toLatin1(bytes: Buffer): string {
   return bytes.length === 0 ? '' : bytes.toString('latin1');
 }
 
 /** Those of a command, as clients send them. */
-export function words(...all: readonly (string | Buffer)[]): Buffer[] {
-  return all.map((word) => (typeof word === 'string' ? Buffer.from(word) : word));
+export function toArgs(...values: readonly (string | Buffer)[]): Buffer[] {
+  return values.map((arg) => (typeof arg === 'string' ? Buffer.from(arg) : arg));
 }
 
-export function unpacked(text: string): Buffer {
+export function fromLatin1(text: string): Buffer {
   return text.length === 0 ? NO_BYTES : Buffer.from(text, 'latin1');
 }

@@ -4,23 +4,23 @@
  */
 
 /** Gone ones are let go of when there are so many, and as many as are left. */
-const GONE_MIN = 64;
+const COMPACT_AFTER_MIN = 64;
 
 export class Queue<Item> {
   private items: (Item | undefined)[];
   /** Items that have left: those before `first`. */
-  private gone = 0;
+  private head = 0;
 
   constructor(items: Iterable<Item> = []) {
     this.items = [...items];
   }
 
   get length(): number {
-    return this.items.length - this.gone;
+    return this.items.length - this.head;
   }
 
   get first(): Item | undefined {
-    return this.items[this.gone];
+    return this.items[this.head];
   }
 
   get last(): Item | undefined {
@@ -33,23 +33,23 @@ export class Queue<Item> {
 
   shift(): Item | undefined {
     if (this.length === 0) return undefined;
-    const item = this.items[this.gone];
-    this.items[this.gone++] = undefined;
-    if (this.gone >= GONE_MIN && 2 * this.gone >= this.items.length) this.clearGone();
+    const item = this.items[this.head];
+    this.items[this.head++] = undefined;
+    if (this.head >= COMPACT_AFTER_MIN && 2 * this.head >= this.items.length) this.compact();
     return item;
   }
 
   clear(): void {
     this.items = [];
-    this.gone = 0;
+    this.head = 0;
   }
 
   *[Symbol.iterator](): Iterator<Item> {
-    for (let at = this.gone; at < this.items.length; at++) yield this.items[at]!;
+    for (let at = this.head; at < this.items.length; at++) yield this.items[at]!;
   }
 
-  private clearGone(): void {
-    this.items = this.items.slice(this.gone);
-    this.gone = 0;
+  private compact(): void {
+    this.items = this.items.slice(this.head);
+    this.head = 0;
   }
 }

@@ -11,8 +11,8 @@ const ESCAPES: Readonly<Record<string, string>> = {
 };
 
 /** In quotes, and on one line whatever it holds. */
-export function quoted(word: Buffer): string {
-  const text = word.toString('latin1').replace(/[^ !#-[\]-~]/g, (character) => {
+export function quoted(bytes: Buffer): string {
+  const text = bytes.toString('latin1').replace(/[^ !#-[\]-~]/g, (character) => {
     const code = character.charCodeAt(0).toString(16).padStart(2, '0');
     return ESCAPES[character] ?? `\\x${code}`;
   });

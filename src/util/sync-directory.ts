@@ -2,13 +2,13 @@
 import { open } from 'node:fs/promises';
 
 /** What network shares and some other file systems answer for a folder; Redis passes these over, too. */
-const CANNOT_SYNC_FOLDERS = ['EBADF', 'EINVAL', 'EISDIR'];
+const UNSUPPORTED_SYNC_CODES = ['EBADF', 'EINVAL', 'EISDIR'];
 
-export async function syncFolder(path: string): Promise<void> {
+export async function syncDirectory(path: string): Promise<void> {
   try {
-    const folder = await open(path, 'r');
-    await folder.sync().finally(() => folder.close());
+    const directory = await open(path, 'r');
+    await directory.sync().finally(() => directory.close());
   } catch (error) {
-    if (!CANNOT_SYNC_FOLDERS.includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
+    if (!UNSUPPORTED_SYNC_CODES.includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
   }
 }

@@ -11,7 +11,7 @@ export interface Application {
 export interface Place {
   /** Of two nodes that live on. */
   readonly urls: readonly [string, string];
-  readonly folder: string;
+  readonly directory: string;
 }
 
 export interface Running {

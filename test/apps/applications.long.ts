@@ -27,10 +27,10 @@ for (let death = 0; death < DEATHS; death++) {
   test(`a node dies, time ${death + 1}`, { timeout: 300_000 }, async (context) => {
     await within('all nodes are there', () => cluster.isReady(VICTIM));
     const [first, second] = [1, 2].map((node) => `redis://127.0.0.1:${cluster.respPort(node)}`);
-    const place = { urls: [first!, second!], folder: cluster.folder } as const;
+    const place = { urls: [first!, second!], directory: cluster.directory } as const;
     const all = APPLICATIONS.filter((_, at) => at % DEATHS === death).map(({ name, library, begin }) => {
-      const why = library && missing(library);
-      return { name, why, running: why === undefined ? begin(place) : undefined };
+      const reason = library && missing(library);
+      return { name, reason, running: reason === undefined ? begin(place) : undefined };
     });
     const running = all.flatMap((one) => one.running ?? []);
     context.after(() => Promise.all(running.map((one) => one.stop())));
@@ -39,7 +39,7 @@ for (let death = 0; death < DEATHS; death++) {
     context.after(() => cluster.startAgain(`node-${VICTIM}`));
     // Who has not ended by then is judged by what he has done.
     await waitUntil(() => running.every((one) => one.hasEnded), WORK_MS_MAX);
-    for (const { name, why, running } of all)
-      await context.test(name, (own) => (running === undefined ? own.skip(why) : running.check(own)));
+    for (const { name, reason, running } of all)
+      await context.test(name, (own) => (running === undefined ? own.skip(reason) : running.check(own)));
   });
 }

@@ -82,9 +82,9 @@ class RunningQueue implements Running {
 
   constructor(
     private readonly queue: JobQueue,
-    { urls, folder }: Place,
+    { urls, directory }: Place,
   ) {
-    this.file = join(folder, `${queue.name}.done`);
+    this.file = join(directory, `${queue.name}.done`);
     writeFileSync(this.file, '');
     const around = (url: string): Readonly<Record<string, string>> => ({
       ...{ REDIS_URL: url, RQ_REDIS_URL: url },

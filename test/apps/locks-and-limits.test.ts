@@ -73,8 +73,8 @@ test('a limit counts the calls through all nodes together, for each of many keys
       () => 'refused',
     );
   for (const user of ['ann', 'bob', 'cleo', 'dan']) {
-    const answers: string[] = [];
-    for (let at = 0; at < 7; at++) answers.push(await call(user, at));
-    assert.deepEqual(answers, ['4 left', '3 left', '2 left', '1 left', '0 left', 'refused', 'refused']);
+    const replies: string[] = [];
+    for (let at = 0; at < 7; at++) replies.push(await call(user, at));
+    assert.deepEqual(replies, ['4 left', '3 left', '2 left', '1 left', '0 left', 'refused', 'refused']);
   }
 });

@@ -31,8 +31,8 @@ async function added(queue: Queue, number: number): Promise<void> {
   await within(`letter ${number} is added`, async () =>
     queue.add('send', { number }, options).then(
       () => true,
-      (why) => {
-        assert.match(String(why), /UNCERTAIN|TRYAGAIN/);
+      (reason) => {
+        assert.match(String(reason), /UNCERTAIN|TRYAGAIN/);
         return false;
       },
     ),

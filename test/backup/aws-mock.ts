@@ -59,7 +59,7 @@ export class AwsMock {
 
   static async start(context: TestContext): Promise<AwsMock> {
     const mock = new AwsMock();
-    const server = createServer((request, response) => void mock.answer(request, response));
+    const server = createServer((request, response) => void mock.reply(request, response));
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
     context.after(() => {
       server.close();
@@ -69,12 +69,12 @@ export class AwsMock {
     return mock;
   }
 
-  private async answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  private async reply(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const body = await buffer(request);
     const { pathname } = new URL(request.url!, this.url);
     const end = (status: number, text: string | Buffer = ''): void =>
       void response.writeHead(status).end(text);
-    if (pathname.startsWith('/kept/')) return this.answerBucket(request, pathname, body, end);
+    if (pathname.startsWith('/kept/')) return this.replyBucket(request, pathname, body, end);
     this.asked.push(`${request.method} ${pathname}`);
     if (this.outages-- > 0) return end(503);
     const expiration = new Date(Date.now() + this.lifeMs).toISOString();
@@ -98,7 +98,7 @@ export class AwsMock {
     return end(200, element(`${action}Response`, element(`${action}Result`, keys)));
   }
 
-  private answerBucket(
+  private replyBucket(
     { method, headers }: IncomingMessage,
     name: string,
     body: Buffer,

@@ -5,7 +5,7 @@ import test from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { signal } from '../../jepsen-style/processes.js';
 import { SEVERAL_SLOTS, TalusCluster } from '../cluster/talus-cluster.js';
-import { temporaryFolder } from '../pm/real.js';
+import { temporaryDirectory } from '../pm/real.js';
 import { runTalus } from '../transfer/servers.js';
 import { Bank, checkBank, restored } from './bank.js';
 import { startS3 } from './s3-server.js';
@@ -17,7 +17,7 @@ const WHERE = 's3://kept/cluster';
 
 test('any moment of a minute under load can be restored after all nodes are lost', async (context) => {
   Object.assign(process.env, await startS3(context));
-  const folder = await temporaryFolder(context);
+  const directory = await temporaryDirectory(context);
   const cluster = await TalusCluster.start({ args: SEVERAL_SLOTS });
   const token = join(cluster.dataDir, 'cluster-token');
   const bank = await Bank.open(
@@ -44,9 +44,9 @@ test('any moment of a minute under load can be restored after all nodes are lost
   await cluster.stop();
   for (const [at, { atMs, acknowledged }] of moments.entries()) {
     const to = ['--to', new Date(atMs).toISOString()];
-    await restored(WHERE, join(folder, `moment-${at}`), to, (client) => checkBank(client, acknowledged));
+    await restored(WHERE, join(directory, `moment-${at}`), to, (client) => checkBank(client, acknowledged));
   }
-  await restored(WHERE, join(folder, 'newest'), [], (client) =>
+  await restored(WHERE, join(directory, 'newest'), [], (client) =>
     checkBank(client, moments.at(-1)!.acknowledged),
   );
   assert.ok(perSecond > WRITES_PER_SECOND / 2, 'the load was what it was meant to be');

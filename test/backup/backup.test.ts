@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test from 'node:test';
-import { ask } from '../../src/import-export/client/command-runner.js';
+import { sendWithRetries } from '../../src/import-export/client/command-runner.js';
 import { SEVERAL_SLOTS, TalusCluster } from '../cluster/talus-cluster.js';
-import { realEnv, temporaryFolder } from '../pm/real.js';
+import { realEnv, temporaryDirectory } from '../pm/real.js';
 import { clientOf, runTalus } from '../transfer/servers.js';
 import { Bank, checkBank, restored } from './bank.js';
 
@@ -14,8 +14,8 @@ const WRITES_PER_SECOND = 500;
 const LARGE = Array.from({ length: 1000 }, (_, at) => `member-${at}`);
 
 test('what was backed up under load is restored whole, with the money of every transaction', async (context) => {
-  const folder = await temporaryFolder(context);
-  const where = join(folder, 'backup');
+  const directory = await temporaryDirectory(context);
+  const where = join(directory, 'backup');
   const cluster = await TalusCluster.start({ args: SEVERAL_SLOTS });
   const token = join(cluster.dataDir, 'cluster-token');
   const backUp = async (): Promise<void> => {
@@ -32,7 +32,7 @@ test('what was backed up under load is restored whole, with the money of every t
       WRITES_PER_SECOND,
     );
     const client = await clientOf(cluster.port);
-    await ask(client, realEnv, [
+    await sendWithRetries(client, realEnv, [
       ['SET', 'word', 'early'],
       ['HSET', 'hash', 'field', 'value'],
       ['SET', 'gone', 1],
@@ -42,7 +42,7 @@ test('what was backed up under load is restored whole, with the money of every t
     momentMs = Date.now();
     // Clocks of slots and that of this test need not agree to the millisecond.
     await new Promise((resolve) => setTimeout(resolve, 100));
-    await ask(client, realEnv, [
+    await sendWithRetries(client, realEnv, [
       ['SET', 'word', 'late'],
       ['DEL', 'gone'],
     ]);
@@ -60,7 +60,7 @@ test('what was backed up under load is restored whole, with the money of every t
     await talus('table', 'create', 'events', '--by', 'range');
     await talus('table', 'slots', 'default', '20', '--wait');
     const events = await clientOf(cluster.port);
-    await ask(events, realEnv, [
+    await sendWithRetries(events, realEnv, [
       ['SELECT', 'events'],
       ['MSET', 'b', 1, 'x', 2],
       ['SADD', 'large', ...LARGE],
@@ -76,9 +76,9 @@ test('what was backed up under load is restored whole, with the money of every t
   }
   const packs = await readdir(join(where, 'packs'));
   assert.equal(packs.length, 3, 'the second backup holds only what is new, the third the new slots');
-  await restored(where, join(folder, 'newest'), [], async (client) => {
+  await restored(where, join(directory, 'newest'), [], async (client) => {
     await checkBank(client, last);
-    const [word, gone] = await ask(client, realEnv, [
+    const [word, gone] = await sendWithRetries(client, realEnv, [
       ['GET', 'word'],
       ['EXISTS', 'gone'],
       ['HGET', 'hash', 'field'],
@@ -90,7 +90,7 @@ test('what was backed up under load is restored whole, with the money of every t
         { kind: 'integer', value: 0 },
       ],
     );
-    const [, names, members] = await ask(client, realEnv, [
+    const [, names, members] = await sendWithRetries(client, realEnv, [
       ['SELECT', 'events'],
       ['KEYS', '*'],
       ['SCARD', 'large'],
@@ -102,9 +102,9 @@ test('what was backed up under load is restored whole, with the money of every t
     assert.deepEqual(members, { kind: 'integer', value: LARGE.length });
   });
   const to = ['--to', new Date(momentMs).toISOString()];
-  await restored(where, join(folder, 'moment'), to, async (client) => {
+  await restored(where, join(directory, 'moment'), to, async (client) => {
     await checkBank(client, first);
-    const [word, gone] = await ask(client, realEnv, [
+    const [word, gone] = await sendWithRetries(client, realEnv, [
       ['GET', 'word'],
       ['EXISTS', 'gone'],
     ]);
@@ -121,11 +121,12 @@ test('what was backed up under load is restored whole, with the money of every t
     bytes[bytes.length >> 1]! ^= 1;
     await writeFile(join(where, 'packs', pack), bytes);
   }
-  const damaged = await runTalus('restore', where, '--data-dir', join(folder, 'damaged')).end;
-  assert.match(damaged.stderr, /is not what was written to the backup/);
-  assert.deepEqual(await readdir(join(folder, 'damaged')).catch(() => []), []);
-  const again = await runTalus('restore', where, '--data-dir', folder).end;
+  const corrupt = await runTalus('restore', where, '--data-dir', join(directory, 'damaged')).end;
+  assert.match(corrupt.stderr, /is not what was written to the backup/);
+  assert.deepEqual(await readdir(join(directory, 'damaged')).catch(() => []), []);
+  const again = await runTalus('restore', where, '--data-dir', directory).end;
   assert.match(again.stderr, /is not empty/);
-  const early = await runTalus('restore', where, '--data-dir', join(folder, 'no'), '--to', '2020-01-01').end;
+  const early = await runTalus('restore', where, '--data-dir', join(directory, 'no'), '--to', '2020-01-01')
+    .end;
   assert.match(early.stderr, /the backup begins later/);
 });

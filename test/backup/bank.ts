@@ -6,8 +6,8 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Argv } from '../../src/import-export/client/command-encoding.js';
-import { ask } from '../../src/import-export/client/command-runner.js';
-import type { SteadyClient } from '../../src/import-export/client/reconnecting-client.js';
+import { sendWithRetries } from '../../src/import-export/client/command-runner.js';
+import type { ReconnectingClient } from '../../src/import-export/client/reconnecting-client.js';
 import type { Reply } from '../../src/resp/reply.js';
 import { SEVERAL_SLOTS, TalusCluster } from '../cluster/talus-cluster.js';
 import { realEnv } from '../pm/real.js';
@@ -29,7 +29,7 @@ export class Bank {
   private writing: Promise<unknown> = Promise.resolve();
   writes = 0;
 
-  private constructor(private readonly clients: readonly SteadyClient[]) {}
+  private constructor(private readonly clients: readonly ReconnectingClient[]) {}
 
   /** `writesPerSecond`: of all writers together. */
   static async open(ports: readonly number[], writesPerSecond: number): Promise<Bank> {
@@ -53,11 +53,11 @@ export class Bank {
     for (const client of this.clients) client.close();
   }
 
-  private async write(client: SteadyClient, writer: number, everyMs: number): Promise<void> {
+  private async write(client: ReconnectingClient, writer: number, everyMs: number): Promise<void> {
     for (let round = writer; !this.isOver; round += 5) {
       const dueMs = performance.now() + everyMs;
       const amount = 1 + (round % 9);
-      const replies = await ask(client, realEnv, [
+      const replies = await sendWithRetries(client, realEnv, [
         ...Array.from({ length: COUNTS_TOGETHER }, (): Argv => ['INCR', `count:${writer}`]),
         ['MULTI'],
         ['DECRBY', accountOf(round % ACCOUNTS), amount],
@@ -75,13 +75,14 @@ export class Bank {
 /** As operators do it: a new folder, `talus restore`, `talus start`. Answers what `look` does with a client. */
 export async function restored<Result>(
   where: string,
-  folder: string,
+  directory: string,
   words: readonly string[],
-  look: (client: SteadyClient) => Promise<Result>,
+  look: (client: ReconnectingClient) => Promise<Result>,
 ): Promise<Result> {
-  const { code, stderr } = await runTalus('restore', where, '--data-dir', join(folder, 'data'), ...words).end;
+  const { code, stderr } = await runTalus('restore', where, '--data-dir', join(directory, 'data'), ...words)
+    .end;
   assert.equal(code, 0, stderr);
-  const cluster = await TalusCluster.start({ args: SEVERAL_SLOTS, nodes: 1, folder });
+  const cluster = await TalusCluster.start({ args: SEVERAL_SLOTS, nodes: 1, directory });
   const client = await clientOf(cluster.port);
   try {
     return await look(client);
@@ -92,8 +93,8 @@ export async function restored<Result>(
 }
 
 /** All money is there, and everything that was acknowledged before the backup began. */
-export async function checkBank(client: SteadyClient, acknowledged: readonly number[]): Promise<void> {
-  const [held, counts] = await ask(client, realEnv, [
+export async function checkBank(client: ReconnectingClient, acknowledged: readonly number[]): Promise<void> {
+  const [held, counts] = await sendWithRetries(client, realEnv, [
     ['MGET', ...accounts],
     ['MGET', ...acknowledged.map((_, writer) => `count:${writer}`)],
   ]);

@@ -4,7 +4,7 @@ import test from 'node:test';
 import { Server } from '@grpc/grpc-js';
 import { ClusterSource } from '../../src/backup/cluster-source.js';
 import { loadSecurity } from '../../src/rpc/security/credentials.js';
-import { RemoteSlots } from '../../src/rpc/services/backup-service.js';
+import { RemoteSlotReader } from '../../src/rpc/services/backup-service.js';
 import { topologyHandlers, topologyService } from '../../src/rpc/services/topology-service.js';
 import { realEnv } from '../pm/real.js';
 
@@ -17,8 +17,8 @@ test('a missing token and a node without backups are named', async (context) => 
     topologyHandlers(guarded, () => undefined),
   );
   const port = await new Promise<number>((resolve, reject) =>
-    server.bindAsync('127.0.0.1:0', guarded.serverCredentials, (why, bound) =>
-      why ? reject(why) : resolve(bound),
+    server.bindAsync('127.0.0.1:0', guarded.serverCredentials, (reason, bound) =>
+      reason ? reject(reason) : resolve(bound),
     ),
   );
   context.after(() => server.forceShutdown());
@@ -32,7 +32,7 @@ test('a missing token and a node without backups are named', async (context) => 
     /no node answers at .*: the node has no topology yet/,
   );
   await assert.rejects(new ClusterSource([], open, realEnv).topology(), /no node of the cluster is up/);
-  const slots = new RemoteSlots(address, guarded);
+  const slots = new RemoteSlotReader(address, guarded);
   context.after(() => slots.close());
   await assert.rejects(async () => {
     for await (const _ of slots.readLog(1, 0)) assert.fail();

@@ -2,22 +2,22 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { closedCut, type UnitStep } from '../../src/backup/consistent-cut.js';
+import { extendToConsistentCut, type TxnLogRecord } from '../../src/backup/consistent-cut.js';
 
 const SLOTS = 4;
 
 /** Units as they run: all locks, then the decision at home, then what the others take over; each somewhere in its slot's log. */
-function historyOf(homes: readonly (readonly [home: number, guest: number])[]): readonly UnitStep[] {
+function historyOf(homes: readonly (readonly [home: number, source: number])[]): readonly TxnLogRecord[] {
   const lengths = new Array<number>(SLOTS).fill(0);
-  const steps: UnitStep[] = [];
-  const add = (groupId: number, kind: UnitStep['kind'], unit: number): void => {
+  const steps: TxnLogRecord[] = [];
+  const add = (groupId: number, kind: TxnLogRecord['kind'], unit: number): void => {
     lengths[groupId]!++;
-    steps.push({ groupId, index: lengths[groupId]!, kind, unit: String(unit) });
+    steps.push({ groupId, index: lengths[groupId]!, kind, txnId: String(unit) });
   };
-  homes.forEach(([home, guest], unit) => {
-    for (const groupId of new Set([home, guest])) add(groupId, 'lock', unit);
+  homes.forEach(([home, source], unit) => {
+    for (const groupId of new Set([home, source])) add(groupId, 'lock', unit);
     add(home, 'commit', unit);
-    if (guest !== home) add(guest, 'finish', unit);
+    if (source !== home) add(source, 'finish', unit);
   });
   return steps;
 }
@@ -29,12 +29,12 @@ test('what a unit did is there only with its decision, and that only with all it
     fc.property(units, fc.array(fc.nat(20), { minLength: SLOTS, maxLength: SLOTS }), (homes, ends) => {
       const steps = historyOf(homes);
       const asked = new Map(ends.map((end, groupId) => [groupId, end]));
-      const cut = closedCut(asked, steps);
-      const isIn = ({ groupId, index }: UnitStep): boolean => index <= cut.get(groupId)!;
+      const cut = extendToConsistentCut(asked, steps);
+      const isIn = ({ groupId, index }: TxnLogRecord): boolean => index <= cut.get(groupId)!;
       for (const [groupId, end] of asked)
         assert.ok(cut.get(groupId)! >= end, 'nothing that was asked for is left out');
       for (const step of steps.filter(isIn)) {
-        const own = steps.filter(({ unit }) => unit === step.unit);
+        const own = steps.filter(({ txnId }) => txnId === step.txnId);
         if (step.kind === 'finish') assert.ok(own.filter(({ kind }) => kind === 'commit').every(isIn));
         if (step.kind === 'commit') assert.ok(own.filter(({ kind }) => kind === 'lock').every(isIn));
       }
@@ -53,5 +53,5 @@ test('a cut that parts no unit stays where it is', () => {
     [2, 0],
     [3, 0],
   ]);
-  assert.deepEqual(closedCut(cut, steps), cut);
+  assert.deepEqual(extendToConsistentCut(cut, steps), cut);
 });

@@ -1,23 +1,23 @@
 /** What runs of a backup are found by, and what is left when old ones are forgotten. */
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { FolderStore } from '../../src/backup/directory-store.js';
+import { DirectoryStore } from '../../src/backup/directory-store.js';
 import {
-  forgetBefore,
+  findManifestCovering,
   type Manifest,
-  manifestAt,
-  newestManifest,
+  pruneBackupsBefore,
+  readLatestManifest,
   writeManifest,
 } from '../../src/backup/manifest.js';
 import { PackWriter, removeAbandoned } from '../../src/backup/packs.js';
 import type { Topology } from '../../src/cluster/topology.js';
-import { realEnv, temporaryFolder } from '../pm/real.js';
+import { realEnv, temporaryDirectory } from '../pm/real.js';
 
 const fail = (text: string): never => assert.fail(text);
 const START_MS = Date.parse('2026-12-21T10:20:30.400Z');
 
 test('old runs go with the packs that only they name, and each moment is found in the first run that knows it', async (context) => {
-  const store = new FolderStore(await temporaryFolder(context));
+  const store = new DirectoryStore(await temporaryDirectory(context));
   const runs = [['packs/a'], ['packs/a', 'packs/b'], ['packs/b', 'packs/c']];
   for (const [at, packs] of runs.entries()) {
     for (const pack of packs) await store.put(pack, Buffer.from(pack));
@@ -33,31 +33,31 @@ test('old runs go with the packs that only they name, and each moment is found i
   // Of a run that is under way.
   await store.put('packs/d', Buffer.from('d'));
   const foundAt = async (timeMs: number) =>
-    (await manifestAt(store, START_MS + timeMs, fail))?.slots[0]?.settledIndex;
+    (await findManifestCovering(store, START_MS + timeMs, fail))?.slots[0]?.settledIndex;
   assert.deepEqual(
     [await foundAt(-5), await foundAt(0), await foundAt(1), await foundAt(2001)],
     [0, 0, 1, undefined],
   );
-  await forgetBefore(store, START_MS + 1500, fail);
+  await pruneBackupsBefore(store, START_MS + 1500, fail);
   assert.deepEqual(await store.list('packs/'), ['packs/b', 'packs/c', 'packs/d']);
   assert.equal((await store.list('runs/')).length, 1);
-  await forgetBefore(store, START_MS + 9000, fail);
+  await pruneBackupsBefore(store, START_MS + 9000, fail);
   assert.equal((await store.list('runs/')).length, 1, 'the newest stays');
 });
 
 test('a manifest that was cut off, as by a copy of the backup that broke off, is named, and the one before it counts', async (context) => {
-  const store = new FolderStore(await temporaryFolder(context));
+  const store = new DirectoryStore(await temporaryDirectory(context));
   const manifest: Manifest = { format: 1, throughMs: START_MS, topology: {} as Topology, slots: [] };
   await writeManifest(store, manifest);
   await store.put('runs/2026-12-22T10-00-00.000Z.json', Buffer.from('{"format":1,"thr'));
   await store.put('runs/.DS_Store', Buffer.from('of another program'));
   const notes: string[] = [];
-  assert.deepEqual(await newestManifest(store, (text) => notes.push(text)), manifest);
+  assert.deepEqual(await readLatestManifest(store, (text) => notes.push(text)), manifest);
   assert.match(notes.join(), /^runs\/2026-12-22T10-00-00.000Z.json in the backup is cut off or damaged/);
 });
 
 test('packs of a run that failed go at once, those of a killed one a day later, and no others', async (context) => {
-  const store = new FolderStore(await temporaryFolder(context));
+  const store = new DirectoryStore(await temporaryDirectory(context));
   let nowMs = START_MS;
   const env = { random: realEnv.random, wallMs: () => nowMs };
   const packs = async (): Promise<number> =>
@@ -84,9 +84,9 @@ test('packs of a run that failed go at once, those of a killed one a day later, 
 });
 
 test('the last run is the newest, even if the clock was set back before it', async (context) => {
-  const store = new FolderStore(await temporaryFolder(context));
+  const store = new DirectoryStore(await temporaryDirectory(context));
   for (const throughMs of [START_MS + 7_200_000, START_MS, START_MS + 1000]) {
     await writeManifest(store, { format: 1, throughMs, topology: {} as Topology, slots: [] });
-    assert.equal((await newestManifest(store, fail))?.throughMs, throughMs);
+    assert.equal((await readLatestManifest(store, fail))?.throughMs, throughMs);
   }
 });

@@ -6,10 +6,10 @@ import assert from 'node:assert/strict';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test, { type TestContext } from 'node:test';
-import { storeAt } from '../../src/backup/open-store.js';
-import { baseOf } from '../../src/backup/s3-store.js';
+import { openBackupStore } from '../../src/backup/open-store.js';
+import { bucketUrl } from '../../src/backup/s3-store.js';
 import type { BackupStore } from '../../src/backup/store.js';
-import { realEnv, temporaryFolder } from '../pm/real.js';
+import { realEnv, temporaryDirectory } from '../pm/real.js';
 import { AwsMock, s3Error, setAwsVariables } from './aws-mock.js';
 
 const BYTES = Buffer.from('kept');
@@ -20,11 +20,11 @@ const PROFILE_KEYS = 'aws_access_key_id = KEY1\naws_secret_access_key = secret\n
 /** Opens a store that does not wait between attempts. */
 function open(variables: Readonly<Record<string, string>>): BackupStore {
   setAwsVariables(variables);
-  return storeAt('s3://kept/backups', { ...realEnv, after: (_, run) => realEnv.after(0, run) });
+  return openBackupStore('s3://kept/backups', { ...realEnv, after: (_, run) => realEnv.after(0, run) });
 }
 
 async function fileWith(context: TestContext, content: string | Buffer): Promise<string> {
-  const path = join(await temporaryFolder(context), 'file');
+  const path = join(await temporaryDirectory(context), 'file');
   await writeFile(path, content);
   return path;
 }
@@ -61,7 +61,7 @@ test('without any keys the message says what to set', async (context) => {
 
 test('a container and a web identity have keys of their own', async (context) => {
   const aws = await AwsMock.start(context);
-  const token = join(await temporaryFolder(context), 'token');
+  const token = join(await temporaryDirectory(context), 'token');
   await writeFile(token, 'a-token\n');
   await keep({
     ...aws.variables,
@@ -79,7 +79,7 @@ test('keys are read again before they expire, and when S3 takes them no longer',
   await store.put('a', BYTES);
   aws.pair = 2;
   await store.put('b', BYTES);
-  const file = join(await temporaryFolder(context), 'credentials');
+  const file = join(await temporaryDirectory(context), 'credentials');
   const write = (pair: number): Promise<void> =>
     writeFile(file, `\uFEFF[default]\r\naws_access_key_id = KEY${pair}\r\naws_secret_access_key=secret\r\n`);
   await write(2);
@@ -177,7 +177,7 @@ test("transient errors of S3 are retried, and the others keep S3's explanation",
 
 test("a bucket's name goes into the host's only where a certificate covers it", () => {
   const at = (bucket: string, region = 'eu-west-1'): string =>
-    baseOf({ bucket, region, endpoint: undefined }).href;
+    bucketUrl({ bucket, region, endpoint: undefined }).href;
   assert.equal(at('plain'), 'https://plain.s3.eu-west-1.amazonaws.com/');
   assert.equal(at('with.dots'), 'https://s3.eu-west-1.amazonaws.com/with.dots/');
   assert.equal(at('plain', 'cn-north-1'), 'https://plain.s3.cn-north-1.amazonaws.com.cn/');

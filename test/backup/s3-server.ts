@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { TestContext } from 'node:test';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
-import { temporaryFolder } from '../pm/real.js';
+import { temporaryDirectory } from '../pm/real.js';
 
 export interface S3Server {
   readonly process: ChildProcess;
@@ -14,14 +14,14 @@ export interface S3Server {
 
 /** With a bucket `kept`, until the test ends. */
 export async function startS3(context: TestContext): Promise<S3Server['variables']> {
-  const server = await spawnS3(await temporaryFolder(context), 'kept');
+  const server = await spawnS3(await temporaryDirectory(context), 'kept');
   context.after(() => void server.process.kill());
   return server.variables;
 }
 
-export async function spawnS3(folder: string, bucket: string): Promise<S3Server> {
+export async function spawnS3(directory: string, bucket: string): Promise<S3Server> {
   const program = join(packageRoot(), 'node_modules', 's3rver', 'bin', 's3rver.js');
-  const place = ['--directory', folder, '--address', '127.0.0.1', '--port', '0'];
+  const place = ['--directory', directory, '--address', '127.0.0.1', '--port', '0'];
   // Its marks for the next page are made with a cipher that OpenSSL has retired.
   const words = ['--openssl-legacy-provider', program, ...place, '--configure-bucket', bucket];
   const child = spawn(process.execPath, words, { stdio: ['ignore', 'pipe', 'inherit'] });

@@ -3,11 +3,11 @@ import assert from 'node:assert/strict';
 import { mkdir, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import test, { type TestContext } from 'node:test';
-import { storeAt } from '../../src/backup/open-store.js';
-import { signed } from '../../src/backup/s3-signature.js';
+import { openBackupStore } from '../../src/backup/open-store.js';
+import { signRequest } from '../../src/backup/s3-signature.js';
 import type { BackupStore } from '../../src/backup/store.js';
-import { syncFolder } from '../../src/util/sync-directory.js';
-import { realEnv, temporaryFolder } from '../pm/real.js';
+import { syncDirectory } from '../../src/util/sync-directory.js';
+import { realEnv, temporaryDirectory } from '../pm/real.js';
 import { setAwsVariables } from './aws-mock.js';
 import { startS3 } from './s3-server.js';
 
@@ -16,11 +16,12 @@ const MANY = 1050;
 
 async function s3(context: TestContext, more: Readonly<Record<string, string>> = {}): Promise<BackupStore> {
   setAwsVariables({ ...(await startS3(context)), ...more });
-  return storeAt('s3://kept/some/where', realEnv);
+  return openBackupStore('s3://kept/some/where', realEnv);
 }
 
 const PLACES: Readonly<Record<string, (context: TestContext) => Promise<BackupStore>>> = {
-  'a folder': async (context) => storeAt(join(await temporaryFolder(context), 'some', 'where'), realEnv),
+  'a folder': async (context) =>
+    openBackupStore(join(await temporaryDirectory(context), 'some', 'where'), realEnv),
   S3: (context) => s3(context),
 };
 
@@ -63,7 +64,7 @@ test("calls are signed as in the examples of AWS' documentation", () => {
   const base = new URL('https://examplebucket.s3.amazonaws.com/');
   const atMs = Date.parse('2013-05-24T00:00:00Z');
   const signature = (query: Readonly<Record<string, string>>): string | undefined =>
-    signed({ method: 'GET', key: '', query }, base, credentials, atMs).headers.authorization?.slice(-64);
+    signRequest({ method: 'GET', key: '', query }, base, credentials, atMs).headers.authorization?.slice(-64);
   assert.equal(
     signature({ prefix: 'J', 'max-keys': '2' }),
     '34b48302e7b5fa45bde8084f4b7868a86f0a534bc59db6670ed5711ef69dc6f7',
@@ -75,20 +76,20 @@ test("calls are signed as in the examples of AWS' documentation", () => {
 });
 
 test('a place that is none is told at once', () => {
-  assert.throws(() => storeAt('gs://bucket/x', realEnv), /neither a folder nor s3:/);
+  assert.throws(() => openBackupStore('gs://bucket/x', realEnv), /neither a folder nor s3:/);
 });
 
 test('a folder that can not be synced, as on network shares, is as good as one that can', async () => {
   // Linux answers EINVAL there, as it does for many a share.
-  await syncFolder('/proc');
-  await assert.rejects(syncFolder('/proc/nothing'), /ENOENT/);
+  await syncDirectory('/proc');
+  await assert.rejects(syncDirectory('/proc/nothing'), /ENOENT/);
 });
 
 test('a file that finds no room leaves nothing behind, and the message names it', async (context) => {
-  const folder = await temporaryFolder(context);
-  const store = storeAt(folder, realEnv);
+  const directory = await temporaryDirectory(context);
+  const store = openBackupStore(directory, realEnv);
   // A folder stands where the file is to be.
-  await mkdir(join(folder, 'packs', 'a', 'b'), { recursive: true });
+  await mkdir(join(directory, 'packs', 'a', 'b'), { recursive: true });
   await assert.rejects(store.put('packs/a', Buffer.from('x')), /packs\/a could not be written: E/);
-  assert.deepEqual(await readdir(join(folder, 'packs')), ['a']);
+  assert.deepEqual(await readdir(join(directory, 'packs')), ['a']);
 });

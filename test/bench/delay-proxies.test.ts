@@ -48,8 +48,8 @@ test('a proxy whose target is not there breaks the connection', async (context) 
   const proxies = await Child.start(process.execPath, args, (said) => said.includes('ready'));
   context.after(() => proxies.stop());
   const socket = dial(context, port);
-  const why = await new Promise<Error | undefined>((resolve) => {
+  const reason = await new Promise<Error | undefined>((resolve) => {
     socket.on('error', resolve).on('end', () => resolve(undefined));
   });
-  assert.match(String(why), /ECONNRESET/);
+  assert.match(String(reason), /ECONNRESET/);
 });

@@ -122,7 +122,7 @@ test('a target of some hash slots is asked for keys of these only, and filling a
 
 /** Answers every request with OK, WAIT with what it is told; holds all answers while `held`. */
 class Answerer {
-  waitAnswer = ':1\r\n';
+  waitReply = ':1\r\n';
   requests = 0;
   readonly server: Server;
   private readonly sockets = new Set<Socket>();
@@ -136,17 +136,17 @@ class Answerer {
       const parser = new RequestParser();
       socket.on('data', (chunk) => {
         parser.feed(chunk);
-        let answer = '';
+        let reply = '';
         for (let argv = parser.next(); argv !== undefined; argv = parser.next()) {
           this.requests++;
-          answer += argv[0]!.toString() === 'WAIT' ? this.waitAnswer : '+OK\r\n';
+          reply += argv[0]!.toString() === 'WAIT' ? this.waitReply : '+OK\r\n';
         }
         if (this.holdAt !== undefined && this.requests >= this.holdAt.requests) {
           this.hold(this.holdAt.forMs);
           this.holdAt = undefined;
         }
-        if (this.held === undefined) socket.write(answer);
-        else this.held.push(() => socket.write(answer));
+        if (this.held === undefined) socket.write(reply);
+        else this.held.push(() => socket.write(reply));
       });
     });
   }
@@ -163,9 +163,9 @@ class Answerer {
   private hold(forMs: number): void {
     this.held = [];
     setTimeout(() => {
-      const answers = this.held ?? [];
+      const replies = this.held ?? [];
       this.held = undefined;
-      for (const answer of answers) answer();
+      for (const reply of replies) reply();
     }, forMs);
   }
 
@@ -199,9 +199,9 @@ test('a run counts what was answered, no more', async () => {
 });
 
 test('a WAIT that nobody acknowledged is an error', async () => {
-  answerer.waitAnswer = ':0\r\n';
+  answerer.waitReply = ':0\r\n';
   const { errors, firstError } = await runLoad(planHere({ wait: true }));
-  answerer.waitAnswer = ':1\r\n';
+  answerer.waitReply = ':1\r\n';
   assert.ok(errors > 0);
   assert.equal(firstError, 'WAIT: 0');
 });

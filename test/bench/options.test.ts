@@ -18,13 +18,13 @@ test('cluster clients find leaders spread, unless told otherwise', () => {
 });
 
 test('what cannot be is refused with what was expected', () => {
-  const refuses = (args: readonly string[], words: RegExp): void =>
+  const rejects = (args: readonly string[], words: RegExp): void =>
     assert.throws(() => peersOptionsOf(args), words);
-  refuses(['--peers', 'redis'], /--peers: "redis" is not valid, expected redis-wait, redis-async/);
-  refuses(['--conns', '50,many'], /--conns: "many" is not valid, expected an integer from 1 to 10000/);
-  refuses(['--mix', '90/20'], /mix: "90\/20" is none of set, get/);
-  refuses(['--via', 'two'], /--via: "two" is not valid, expected one, other, all, cluster/);
-  refuses(['--rate', '0'], /--rate: "0" is not valid, expected an integer from 1/);
-  refuses(['--round', '1'], /--round/);
-  refuses(['--nodes', '6', '--leaders', 'one'], /--leaders: one of 6 nodes holds no replica of some slots/);
+  rejects(['--peers', 'redis'], /--peers: "redis" is not valid, expected redis-wait, redis-async/);
+  rejects(['--conns', '50,many'], /--conns: "many" is not valid, expected an integer from 1 to 10000/);
+  rejects(['--mix', '90/20'], /mix: "90\/20" is none of set, get/);
+  rejects(['--via', 'two'], /--via: "two" is not valid, expected one, other, all, cluster/);
+  rejects(['--rate', '0'], /--rate: "0" is not valid, expected an integer from 1/);
+  rejects(['--round', '1'], /--round/);
+  rejects(['--nodes', '6', '--leaders', 'one'], /--leaders: one of 6 nodes holds no replica of some slots/);
 });

@@ -3,12 +3,12 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type PeerFigures, ratio } from '../../bench/comparison.js';
+import { type PeerStats, ratio } from '../../bench/comparison.js';
 import { ratioVerdict } from '../../bench/report.js';
 
-function peer(name: string, perSecond: number, generatorCpu: number): PeerFigures {
+function peer(name: string, perSecond: number, generatorCpu: number): PeerStats {
   const round = { perSecond, generatorCpu, serverCpu: 1, p50Ms: 1, p99Ms: 2, errors: 0 };
-  return { name, perSecond, p50Ms: 1, p99Ms: 2, rounds: [round] } as unknown as PeerFigures;
+  return { name, perSecond, p50Ms: 1, p99Ms: 2, rounds: [round] } as unknown as PeerStats;
 }
 
 test('a goal is met only by a ratio to a peer that was at its own limit, and missed by any that is too small', () => {

@@ -17,8 +17,8 @@ export function missingBrowser(): string | undefined {
   try {
     requireDebian('chromium');
     return undefined;
-  } catch (why) {
-    return (why as Error).message;
+  } catch (error) {
+    return (error as Error).message;
   }
 }
 

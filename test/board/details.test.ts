@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { NodeReport } from '../../src/cluster/topology.js';
-import { CommitTrail } from '../../src/pm/dashboard/commit-index-history.js';
-import { slotsOf } from '../../src/pm/dashboard/detail-views.js';
-import { History } from '../../src/pm/dashboard/history.js';
+import { CommitIndexHistory } from '../../src/pm/dashboard/commit-index-history.js';
+import { buildSlotsView } from '../../src/pm/dashboard/detail-views.js';
+import { ActivityHistory } from '../../src/pm/dashboard/history.js';
 import type { SlotsView } from '../../src/pm/dashboard/wire.js';
 import { World, type WorldNode } from '../pm/world.js';
 
@@ -26,12 +26,18 @@ test('a copy lags when it lacks what its leader had some seconds ago, not for ha
     await world.node(pm, 'c', 7020),
   ];
   await world.clock.pass(3000);
-  const trail = new CommitTrail();
+  const trail = new CommitIndexHistory();
   let monotonicMs = 0;
   const look = async (indexes: readonly number[]): Promise<SlotsView['slots'][number]> => {
     for (const [at, node] of nodes.entries()) pm.manager.report(reportAt(node, indexes[at]!));
     monotonicMs += 3000;
-    const { slots } = slotsOf(pm.manager, new History(), trail, { monotonicMs, wallMs: 0 }, 'default');
+    const { slots } = buildSlotsView(
+      pm.manager,
+      new ActivityHistory(),
+      trail,
+      { monotonicMs, wallMs: 0 },
+      'default',
+    );
     await world.clock.pass(3000);
     return slots[0]!;
   };

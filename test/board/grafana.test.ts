@@ -6,14 +6,14 @@ import { test } from 'node:test';
 import type { Registry } from 'prom-client';
 import { parse } from 'yaml';
 import { nodeMetrics } from '../../src/node/admin/metrics.js';
-import { healthOf } from '../../src/pm/services/health.js';
+import { createHealth } from '../../src/pm/services/health.js';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 
-const FOLDER = join(packageRoot(), 'deploy', 'grafana');
+const DIRECTORY = join(packageRoot(), 'deploy', 'grafana');
 /** Only names are asked for, so there need not be anything to measure. */
 const REGISTRIES: readonly Registry[] = [
   nodeMetrics({ replicas: {} } as never, {} as never),
-  healthOf({} as never, {} as never).metrics,
+  createHealth({} as never, {} as never).metrics,
 ];
 
 interface Described {
@@ -34,7 +34,7 @@ function unknownNames(expressions: readonly string[]): readonly string[] {
 }
 
 test('the dashboard', () => {
-  const { panels } = JSON.parse(readFileSync(join(FOLDER, 'dashboard.json'), 'utf8')) as {
+  const { panels } = JSON.parse(readFileSync(join(DIRECTORY, 'dashboard.json'), 'utf8')) as {
     readonly panels: readonly {
       readonly id: number;
       readonly targets?: readonly { readonly expr: string }[];
@@ -45,7 +45,7 @@ test('the dashboard', () => {
 });
 
 test('the alerts', () => {
-  const { groups } = parse(readFileSync(join(FOLDER, 'alerts.yaml'), 'utf8')) as {
+  const { groups } = parse(readFileSync(join(DIRECTORY, 'alerts.yaml'), 'utf8')) as {
     readonly groups: readonly {
       readonly rules: readonly { readonly alert: string; readonly expr: string }[];
     }[];

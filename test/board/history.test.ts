@@ -3,15 +3,15 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Activity, CommandActivity } from '../../src/cluster/activity.js';
 import type { TableInfo } from '../../src/cluster/topology.js';
-import { History, stepOf } from '../../src/pm/dashboard/history.js';
+import { ActivityHistory, stepAt } from '../../src/pm/dashboard/history.js';
 import { HEAT_STEP_MS, SlotHeat, slotsPerRow } from '../../src/pm/dashboard/slot-heat.js';
 import { HOUR_MS, STEP_MS, STEPS } from '../../src/pm/dashboard/time-series.js';
-import { placeOf } from '../../src/util/latency-histogram.js';
+import { latencyBucket } from '../../src/util/latency-histogram.js';
 
 const SECOND = 1000;
 
 function called(name: string, micros: readonly number[], failed = 0): CommandActivity {
-  return { name, calls: micros.length, failed, latencies: micros.flatMap((one) => [placeOf(one), 1]) };
+  return { name, calls: micros.length, failed, latencies: micros.flatMap((one) => [latencyBucket(one), 1]) };
 }
 
 function activity(changes: Partial<Activity> = {}): Activity {
@@ -29,7 +29,7 @@ function sum(values: readonly number[]): number {
 }
 
 test('calls of all nodes add up, and fall into the steps in which they happened', () => {
-  const history = new History();
+  const history = new ActivityHistory();
   const atMs = 100 * STEP_MS;
   const commands = [called('get', Array(100).fill(50))];
   // Half a second in the step before.
@@ -39,7 +39,7 @@ test('calls of all nodes add up, and fall into the steps in which they happened'
 });
 
 test('what a node could not tell while PM was away is spread over that time, and no more than an hour', () => {
-  const history = new History();
+  const history = new ActivityHistory();
   const commands = [called('get', Array(1000).fill(50))];
   history.add(1, 1000 * STEP_MS, activity({ spanMs: 10 * STEP_MS, commands }), []);
   assert.deepEqual(history.calls.between(989, 1001), [0, ...Array(10).fill(100), 0]);
@@ -48,9 +48,9 @@ test('what a node could not tell while PM was away is spread over that time, and
 });
 
 test('an hour later it is forgotten, also where nothing happened since', () => {
-  const history = new History();
+  const history = new ActivityHistory();
   history.add(1, HOUR_MS, activity({ commands: [called('get', [50])] }), []);
-  const step = stepOf(HOUR_MS);
+  const step = stepAt(HOUR_MS);
   assert.equal(sum(history.calls.between(0, step + 1)), 1);
   history.add(1, 2 * HOUR_MS + STEP_MS, activity(), []);
   assert.equal(sum(history.calls.between(0, step + 2 * STEPS)), 0);
@@ -58,7 +58,7 @@ test('an hour later it is forgotten, also where nothing happened since', () => {
 });
 
 test('percentiles of commands are those of all nodes together', () => {
-  const history = new History();
+  const history = new ActivityHistory();
   history.add(1, SECOND, activity({ commands: [called('get', Array(98).fill(100))] }), []);
   history.add(
     2,
@@ -75,7 +75,7 @@ test('percentiles of commands are those of all nodes together', () => {
 });
 
 test('names that nobody could list take no more memory than a bound', () => {
-  const history = new History();
+  const history = new ActivityHistory();
   const commands = Array.from({ length: 5000 }, (_, at) => called(`command-${at}`, [10]));
   const errors = commands.map(({ name }) => ({ code: name, count: 1 }));
   history.add(1, SECOND, activity({ commands, errors }), []);
@@ -85,7 +85,7 @@ test('names that nobody could list take no more memory than a bound', () => {
 });
 
 test('load is kept by slot, and by neighbours where a table has many', () => {
-  const history = new History();
+  const history = new ActivityHistory();
   const tables = [tableOf(16_384)];
   const slots = [
     { groupId: 1, commands: 5 },
@@ -94,15 +94,15 @@ test('load is kept by slot, and by neighbours where a table has many', () => {
     { groupId: 99_999, commands: 8 },
   ];
   history.add(1, HEAT_STEP_MS * 10.5, activity({ slots }), tables);
-  const rows = history.heat.of(0).map((row) => row.at(10));
+  const rows = history.heat.rowsForTable(0).map((row) => row.at(10));
   assert.equal(slotsPerRow(16_384), 128);
   assert.deepEqual([rows.length, rows[0], rows[127], sum(rows)], [128, 11, 7, 18]);
   history.add(1, HEAT_STEP_MS * 10.6, activity(), [tableOf(4, 1)]);
-  assert.deepEqual(history.heat.of(0), [], 'a dropped table is forgotten');
+  assert.deepEqual(history.heat.rowsForTable(0), [], 'a dropped table is forgotten');
 });
 
 test('slow commands of all nodes are one list, the newest first', () => {
-  const history = new History();
+  const history = new ActivityHistory();
   const slow = (atMs: number) => ({
     atMs,
     micros: 20_000,
@@ -137,7 +137,7 @@ test('a slot that a split has made gets a row of heat, and the others keep their
   heat.add(1000, 1000, ran(1, 5), tablesOf(1));
   heat.add(2000, 1000, ran(2, 7), tablesOf(1, 2));
   assert.deepEqual(
-    heat.of(0).map((row) => row.at(0)),
+    heat.rowsForTable(0).map((row) => row.at(0)),
     [5, 7],
   );
 });

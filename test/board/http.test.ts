@@ -11,7 +11,7 @@ import { type RunningPm, startTestNodes, startTestPm } from '../pm/cluster.js';
 import { eventually, realEnv } from '../pm/real.js';
 import { SimMetadata } from '../sim/sim-metadata-store.js';
 
-interface Answer {
+interface Reply {
   readonly status: number;
   readonly headers: IncomingHttpHeaders;
   readonly body: string;
@@ -24,11 +24,7 @@ interface Sent {
 }
 
 /** Not `fetch`, which lets nobody choose the headers that matter here. */
-function ask(
-  pm: RunningPm,
-  path: string,
-  { method = 'GET', headers = {}, body }: Sent = {},
-): Promise<Answer> {
+function ask(pm: RunningPm, path: string, { method = 'GET', headers = {}, body }: Sent = {}): Promise<Reply> {
   return new Promise((resolve, reject) => {
     const options = { host: '127.0.0.1', port: pm.httpPort, path, method, headers, agent: false };
     const call = request(options, async (response) => {
@@ -67,7 +63,7 @@ test('only a page of this very origin, with its token, changes anything', async 
   await eventually('a table', async () => (await pm.admin.listTables()).length === 1);
   const headers = await own(pm);
   const path = '/board/api/do/CreateTable';
-  const create = (changes: Readonly<Record<string, string>>): Promise<Answer> =>
+  const create = (changes: Readonly<Record<string, string>>): Promise<Reply> =>
     ask(pm, path, { method: 'POST', headers: { ...headers, ...changes }, body: { name: 'orders' } });
   for (const stranger of [
     { origin: 'http://example.org' },
@@ -108,10 +104,10 @@ test("no other name than this machine's can be turned to an open board", async (
 test('where the admin API asks for the cluster token, the board does, and forgets who logged out', async (context) => {
   const pm = await startTestPm(context, { clusterToken: 'sesame', adminTokenRequired: true });
   await eventually('leading', () => pm.leadership.isLeading);
-  const overview = (cookie: string): Promise<Answer> =>
+  const overview = (cookie: string): Promise<Reply> =>
     ask(pm, '/board/api/overview', { headers: { cookie } });
   assert.equal((await overview('')).status, 401);
-  const logIn = async (clusterToken: string): Promise<Answer> =>
+  const logIn = async (clusterToken: string): Promise<Reply> =>
     ask(pm, '/board/api/login', { method: 'POST', headers: await own(pm), body: { clusterToken } });
   assert.equal((await logIn('wrong')).status, 401);
   const [set = ''] = (await logIn('sesame')).headers['set-cookie'] ?? [];

@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Activity } from '../../src/cluster/activity.js';
-import { History } from '../../src/pm/dashboard/history.js';
-import { overviewOf } from '../../src/pm/dashboard/overview.js';
+import { ActivityHistory } from '../../src/pm/dashboard/history.js';
+import { buildOverview } from '../../src/pm/dashboard/overview.js';
 import { World } from '../pm/world.js';
 
 const MINUTE_MS = 60_000;
 
 function activity(errors: Activity['errors'], diskLow: boolean): Activity {
-  const figures = {
+  const stats = {
     cpuMs: 0,
     loopBusyMs: 500,
     memoryBytes: 1,
@@ -17,7 +17,7 @@ function activity(errors: Activity['errors'], diskLow: boolean): Activity {
     diskFreeBytes: 2 ** 20,
     diskBytes: 2 ** 30,
   };
-  const process = { ...figures, diskLow, waitsFor: '' };
+  const process = { ...stats, diskLow, waitsFor: '' };
   return { spanMs: 1000, commands: [], errors, slots: [], slowCommands: [], process };
 }
 
@@ -28,9 +28,9 @@ test('at risk is what PM knows, a disk that is nearly full, and errors that are 
   await world.clock.pass(2000);
   await world.clock.settle(pm.manager.setReplicas('default', 1));
   pm.manager.report(node.reportOf(() => node.nodeId));
-  const history = new History();
+  const history = new ActivityHistory();
   const look = (monotonicMs: number) =>
-    overviewOf(pm.manager, history, { monotonicMs, wallMs: monotonicMs }, 0);
+    buildOverview(pm.manager, history, { monotonicMs, wallMs: monotonicMs }, 0);
   history.add(node.nodeId, MINUTE_MS, activity([{ code: 'WRONGTYPE', count: 9 }], false), []);
   assert.deepEqual(look(MINUTE_MS).risks, []);
   const errors = [

@@ -1,10 +1,10 @@
 /** `talus top` answers what is busy now: nodes, slots, commands and keys, the busiest first. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { topText } from '../../src/cli/diagnostics/top.js';
+import { formatActivity } from '../../src/cli/diagnostics/top.js';
 import type { Activity } from '../../src/cluster/activity.js';
-import { activityOf } from '../../src/pm/dashboard/current-activity.js';
-import { History } from '../../src/pm/dashboard/history.js';
+import { buildActivity } from '../../src/pm/dashboard/current-activity.js';
+import { ActivityHistory } from '../../src/pm/dashboard/history.js';
 import { World } from '../pm/world.js';
 
 const SECOND = 1000;
@@ -32,10 +32,10 @@ test('the busiest nodes, slots, commands and keys come first, and old news is le
   await world.clock.pass(2000);
   for (const node of [quiet, busy]) pm.manager.report(node.reportOf(() => busy.nodeId));
   const { groups } = pm.manager.state().tables[0]!;
-  const history = new History();
+  const history = new ActivityHistory();
   history.add(quiet.nodeId, SECOND, activity(groups[3]!.groupId, 20, 100), []);
   history.add(busy.nodeId, SECOND, activity(groups[5]!.groupId, 2000, 1800), []);
-  const now = activityOf(pm.manager, history, { monotonicMs: 2 * SECOND }, 0);
+  const now = buildActivity(pm.manager, history, { monotonicMs: 2 * SECOND }, 0);
   assert.deepEqual([now.commandsPerSecond, now.failedPerSecond, now.clients], [1012, 2, 10]);
   assert.deepEqual(
     now.nodes.map(({ name, busyPerMille, cpuPerMille }) => [name, busyPerMille, cpuPerMille]),
@@ -51,11 +51,11 @@ test('the busiest nodes, slots, commands and keys come first, and old news is le
       ['default', 3, 10],
     ],
   );
-  const text = topText(now);
+  const text = formatActivity(now);
   assert.match(text, /^1012 commands\/s, 2 of them failed {2}p50 0.00 ms/);
   assert.match(text, /^default +5 +busy +1000$/m);
   assert.match(text, /^"caf\\xc3\\xa9\\n" +(busy|quiet) +40$/m);
-  assert.equal(activityOf(pm.manager, history, { monotonicMs: 2 * SECOND }, 1).slots.length, 1);
-  const later = activityOf(pm.manager, history, { monotonicMs: 60 * SECOND }, 0);
+  assert.equal(buildActivity(pm.manager, history, { monotonicMs: 2 * SECOND }, 1).slots.length, 1);
+  const later = buildActivity(pm.manager, history, { monotonicMs: 60 * SECOND }, 0);
   assert.deepEqual([later.commandsPerSecond, later.nodes, later.slots], [0, [], []]);
 });

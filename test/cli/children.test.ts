@@ -8,7 +8,7 @@ import { test } from 'node:test';
 import { freePorts } from '../../jepsen-style/ports.js';
 import { packageRoot } from '../../jepsen-style/processes.js';
 import { diskWorkers, v8Flags, v8Workers } from '../../src/cli/start/child-processes.js';
-import { eventually, temporaryFolder } from '../pm/real.js';
+import { eventually, temporaryDirectory } from '../pm/real.js';
 
 test("V8's helpers are a process's share of the cores, one at least and no more than Node has", () => {
   assert.equal(v8Workers(2, 3), 1);
@@ -35,7 +35,7 @@ test('processes that share a machine share the threads that work for its disk, f
 });
 
 test('a node has 16 threads for its disk, and not the 4 that libuv takes when it is told too late', async (context) => {
-  const dataDir = await temporaryFolder(context);
+  const dataDir = await temporaryDirectory(context);
   const port = await freePorts([0, 100, 200, 400]);
   const args = ['node', '--data-dir', dataDir, '--port', `${port}`, '--pm', '127.0.0.1:1'];
   const { UV_THREADPOOL_SIZE: _, ...env } = process.env;

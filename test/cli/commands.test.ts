@@ -12,7 +12,7 @@ import { type TestContext, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { startTestNodes } from '../pm/cluster.js';
 import { freePort } from '../pm/etcd-process.js';
-import { eventually, temporaryFolder } from '../pm/real.js';
+import { eventually, temporaryDirectory } from '../pm/real.js';
 
 const MAIN = join(dirname(fileURLToPath(import.meta.url)), '../../src/cli/main.js');
 
@@ -33,11 +33,11 @@ function talus(...args: readonly string[]): Promise<Outcome> {
 interface PmProcess {
   readonly child: ChildProcess;
   readonly address: string;
-  readonly folder: string;
+  readonly directory: string;
 }
 
 async function startPmProcess(context: TestContext): Promise<PmProcess> {
-  const folder = join(await temporaryFolder(context), 'pm-1');
+  const directory = join(await temporaryDirectory(context), 'pm-1');
   const port = await freePort();
   const args = [
     MAIN,
@@ -47,13 +47,13 @@ async function startPmProcess(context: TestContext): Promise<PmProcess> {
     '--http-port',
     String(await freePort()),
     '--data-dir',
-    folder,
+    directory,
   ];
   const child = spawn(process.execPath, args, { stdio: ['ignore', 'ignore', 'inherit'] });
   context.after(() => child.kill('SIGKILL'));
   const address = `127.0.0.1:${port}`;
   await eventually('PM answers', async () => (await talus('status', '--pm', address)).code === 0);
-  return { child, address, folder };
+  return { child, address, directory };
 }
 
 function assertOneLine(outcome: Outcome, message: RegExp): void {
@@ -64,8 +64,8 @@ function assertOneLine(outcome: Outcome, message: RegExp): void {
 }
 
 test('a PM process, tables and status from start to stop', async (context) => {
-  const { child, address, folder } = await startPmProcess(context);
-  assert.equal(Number(await readFile(join(folder, 'pid'), 'utf8')), child.pid);
+  const { child, address, directory } = await startPmProcess(context);
+  assert.equal(Number(await readFile(join(directory, 'pid'), 'utf8')), child.pid);
   startTestNodes(context, ['node-1', 'node-2', 'node-3'], { pms: [address] });
   const status = await eventually('all slots led', async () => {
     const { stdout } = await talus('status', '--json', '--pm', address);
@@ -97,7 +97,7 @@ test('a PM process, tables and status from start to stop', async (context) => {
     assert.ok(key in slot, key);
   }
 
-  const password = join(folder, 'password');
+  const password = join(directory, 'password');
   await writeFile(password, 'sesame\n');
   const created = await talus(
     'table',
@@ -140,16 +140,16 @@ test('a PM process, tables and status from start to stop', async (context) => {
     'table users dropped\n',
   );
 
-  const second = ['pm', '--port', address.split(':')[1]!, '--data-dir', `${folder}-2`];
+  const second = ['pm', '--port', address.split(':')[1]!, '--data-dir', `${directory}-2`];
   assertOneLine(await talus(...second), /in use by another process/);
   const ended = new Promise((resolve) => child.once('exit', (code) => resolve(code)));
   child.kill('SIGTERM');
   assert.equal(await ended, 0);
-  assert.equal(existsSync(join(folder, 'pid')), false);
+  assert.equal(existsSync(join(directory, 'pid')), false);
 });
 
 test('mistakes on the command line end in one line and exit code 1', async (context) => {
-  const folder = await temporaryFolder(context);
+  const directory = await temporaryDirectory(context);
   const nobody = `127.0.0.1:${await freePort()}`;
   assertOneLine(await talus('status', '--pm', nobody), /no PM answers at 127\.0\.0\.1:\d+$/m);
   assertOneLine(
@@ -168,10 +168,10 @@ test('mistakes on the command line end in one line and exit code 1', async (cont
   );
   assertOneLine(await talus('table', 'create', 'x', '--slots', 'many'), /--slots: "many" is not valid/);
   assertOneLine(await talus('table', 'create', 'x', '--password-prompt'), /needs a terminal/);
-  await writeFile(`${folder}/file`, '');
+  await writeFile(`${directory}/file`, '');
   const ports = ['--port', String(await freePort()), '--http-port', String(await freePort())];
   assertOneLine(
-    await talus('pm', '--data-dir', `${folder}/file/x`, ...ports),
+    await talus('pm', '--data-dir', `${directory}/file/x`, ...ports),
     /data-dir .* cannot be written/,
   );
 });

@@ -9,9 +9,9 @@ import { Command } from 'commander';
 import { z } from 'zod';
 import { nodeConfigSchema } from '../../src/node/config/config.js';
 import { pmConfigSchema } from '../../src/pm/config.js';
-import { addConfigOptions, ConfigError, kebab, loadConfig } from '../../src/runtime/config.js';
+import { addConfigOptions, ConfigError, loadConfig, toKebabCase } from '../../src/runtime/config.js';
 import { readSecretFile } from '../../src/runtime/config-parsing.js';
-import { temporaryFolder } from '../pm/real.js';
+import { temporaryDirectory } from '../pm/real.js';
 
 const schema = z.object({
   port: z.int().min(1).max(65535).default(9300).describe('where to listen'),
@@ -35,7 +35,7 @@ function complaint(run: () => unknown): string {
 }
 
 test('a flag beats the environment, that beats the file, that beats the default', async (context) => {
-  const file = `${await temporaryFolder(context)}/c.yaml`;
+  const file = `${await temporaryDirectory(context)}/c.yaml`;
   await writeFile(file, 'port: 1\nlog-level: warn\ndata-dir: /from-file\n');
   assert.equal(loadConfig(schema, { env: base }).port, 9300);
   assert.deepEqual(loadConfig(schema, { file }), {
@@ -56,7 +56,7 @@ test('text from flags and the environment is read as the type of its key', () =>
 });
 
 test('a complaint names the key, where the value came from, the value, and what was expected', async (context) => {
-  const file = `${await temporaryFolder(context)}/c.yaml`;
+  const file = `${await temporaryDirectory(context)}/c.yaml`;
   await writeFile(file, 'port: many\n');
   assert.equal(
     complaint(() => loadConfig(schema, { file, env: base })),
@@ -77,34 +77,34 @@ test('a complaint names the key, where the value came from, the value, and what 
 });
 
 test('an unknown key is refused with the nearest one, and what is no mapping or no YAML as such', async (context) => {
-  const folder = await temporaryFolder(context);
+  const directory = await temporaryDirectory(context);
   const withText = async (text: string): Promise<string> => {
-    await writeFile(`${folder}/c.yaml`, text);
-    return complaint(() => loadConfig(schema, { file: `${folder}/c.yaml`, env: base }));
+    await writeFile(`${directory}/c.yaml`, text);
+    return complaint(() => loadConfig(schema, { file: `${directory}/c.yaml`, env: base }));
   };
   assert.match(await withText('prot: 1\n'), /unknown key prot, did you mean port\?$/);
   assert.match(await withText('logLevel: info\n'), /unknown key logLevel, did you mean log-level\?$/);
   assert.match(await withText('- a\n- b\n'), /expected "key: value" lines$/);
   assert.match(await withText('a: [\n'), /not YAML/);
   assert.match(
-    complaint(() => loadConfig(schema, { file: `${folder}/none.yaml` })),
+    complaint(() => loadConfig(schema, { file: `${directory}/none.yaml` })),
     /cannot read .*none\.yaml/,
   );
 });
 
 test('a secret comes from the environment or a file of its own, never from a flag, the YAML, or a message', async (context) => {
-  const folder = await temporaryFolder(context);
-  await writeFile(`${folder}/token`, 'sesame\n');
-  await writeFile(`${folder}/c.yaml`, `data-dir: /d\ncluster-token-file: ${folder}/token\n`);
-  await writeFile(`${folder}/inline.yaml`, 'data-dir: /d\ncluster-token: sesame\n');
-  assert.equal(loadConfig(schema, { file: `${folder}/c.yaml` }).clusterToken, 'sesame');
+  const directory = await temporaryDirectory(context);
+  await writeFile(`${directory}/token`, 'sesame\n');
+  await writeFile(`${directory}/c.yaml`, `data-dir: /d\ncluster-token-file: ${directory}/token\n`);
+  await writeFile(`${directory}/inline.yaml`, 'data-dir: /d\ncluster-token: sesame\n');
+  assert.equal(loadConfig(schema, { file: `${directory}/c.yaml` }).clusterToken, 'sesame');
   assert.equal(loadConfig(schema, { env: { ...base, TALUS_CLUSTER_TOKEN: 'open' } }).clusterToken, 'open');
-  const flags = { clusterTokenFile: `${folder}/token` };
+  const flags = { clusterTokenFile: `${directory}/token` };
   assert.equal(
     loadConfig(schema, { env: { ...base, TALUS_CLUSTER_TOKEN: 'open' }, flags }).clusterToken,
     'sesame',
   );
-  const inline = complaint(() => loadConfig(schema, { file: `${folder}/inline.yaml` }));
+  const inline = complaint(() => loadConfig(schema, { file: `${directory}/inline.yaml` }));
   assert.match(inline, /use cluster-token-file or TALUS_CLUSTER_TOKEN/);
   const empty = complaint(() => loadConfig(schema, { env: { ...base, TALUS_CLUSTER_TOKEN: '' } }));
   assert.match(empty, /cluster-token \(from TALUS_CLUSTER_TOKEN\): its value is not valid/);
@@ -113,7 +113,7 @@ test('a secret comes from the environment or a file of its own, never from a fla
 });
 
 test('a file as Windows, old editors and web pages leave it is read as meant', async (context) => {
-  const folder = await temporaryFolder(context);
+  const directory = await temporaryDirectory(context);
   const text = '# Münster\nport: 77\ndata-dir: /d/ä\npeers:\n  - a:1\n  - b:2\n';
   const utf16 = Buffer.from(`\ufeff${text}`, 'utf16le');
   const forms: Readonly<Record<string, string | Buffer>> = {
@@ -125,27 +125,27 @@ test('a file as Windows, old editors and web pages leave it is read as meant', a
     'blanks that do not break': text.replace('port: ', 'port:\u00a0').replaceAll('  -', '\u00a0\u00a0-'),
   };
   for (const [name, form] of Object.entries(forms)) {
-    await writeFile(`${folder}/c.yaml`, form);
-    const { port, dataDir, peers } = loadConfig(schema, { file: `${folder}/c.yaml` });
+    await writeFile(`${directory}/c.yaml`, form);
+    const { port, dataDir, peers } = loadConfig(schema, { file: `${directory}/c.yaml` });
     assert.deepEqual([port, dataDir, peers], [77, '/d/ä', ['a:1', 'b:2']], name);
   }
   // A comment may hold anything; a value that lost letters may not be used.
-  await writeFile(`${folder}/c.yaml`, Buffer.from('# Münster\ndata-dir: /d\n', 'latin1'));
-  assert.equal(loadConfig(schema, { file: `${folder}/c.yaml` }).dataDir, '/d');
-  await writeFile(`${folder}/c.yaml`, Buffer.from('data-dir: /d/ä\n', 'latin1'));
+  await writeFile(`${directory}/c.yaml`, Buffer.from('# Münster\ndata-dir: /d\n', 'latin1'));
+  assert.equal(loadConfig(schema, { file: `${directory}/c.yaml` }).dataDir, '/d');
+  await writeFile(`${directory}/c.yaml`, Buffer.from('data-dir: /d/ä\n', 'latin1'));
   assert.match(
-    complaint(() => loadConfig(schema, { file: `${folder}/c.yaml` })),
+    complaint(() => loadConfig(schema, { file: `${directory}/c.yaml` })),
     /^data-dir \(from .*expected text in UTF-8$/,
   );
-  await writeFile(`${folder}/c.yaml`, 'data-dir:\n');
+  await writeFile(`${directory}/c.yaml`, 'data-dir:\n');
   assert.match(
-    complaint(() => loadConfig(schema, { file: `${folder}/c.yaml` })),
+    complaint(() => loadConfig(schema, { file: `${directory}/c.yaml` })),
     /^data-dir \(from .*\): null is not valid, expected a value$/,
   );
 });
 
 test('names may look like numbers, sizes have units, and switches are said in any way', async (context) => {
-  const file = `${await temporaryFolder(context)}/node.yaml`;
+  const file = `${await temporaryDirectory(context)}/node.yaml`;
   const text = [
     'name: 007 # the seventh',
     'machine: 2',
@@ -172,7 +172,7 @@ test('names may look like numbers, sizes have units, and switches are said in an
 });
 
 test('a password is the one that was typed, however its file was saved, or is refused', async (context) => {
-  const path = `${await temporaryFolder(context)}/password`;
+  const path = `${await temporaryDirectory(context)}/password`;
   const word = 'pässword 1';
   const wide = Buffer.from(`${word}\r\n`, 'utf16le');
   for (const form of [word, `\ufeff${word}`, wide, Buffer.from(wide).swap16()]) {
@@ -187,7 +187,7 @@ test('a password is the one that was typed, however its file was saved, or is re
 });
 
 test('a secret is what stands in its line; blanks at its ends are told', async (context) => {
-  const path = `${await temporaryFolder(context)}/secret`;
+  const path = `${await temporaryDirectory(context)}/secret`;
   const env = { ...base, TALUS_CLUSTER_TOKEN_FILE: path };
   for (const form of ['sesame', 'sesame\r\n', '\ufeffsesame\n\n', 'sesame\n  \n']) {
     await writeFile(path, form);
@@ -219,13 +219,13 @@ test('home is filled in as a shell would, other variables are refused, and a fol
       complaint(() => dirOf(form)),
       /^data-dir \(from --data-dir\): ".*expected a path without variables/,
     );
-  const folder = `${await temporaryFolder(context)}/$CLUSTER`;
-  await mkdir(folder);
-  assert.equal(dirOf(folder), folder, 'an earlier version made it, and its data is in there');
+  const directory = `${await temporaryDirectory(context)}/$CLUSTER`;
+  await mkdir(directory);
+  assert.equal(dirOf(directory), directory, 'an earlier version made it, and its data is in there');
 });
 
 test("what Kubernetes sets for a Service named talus is nobody's setting", async (context) => {
-  const file = `${await temporaryFolder(context)}/c.yaml`;
+  const file = `${await temporaryDirectory(context)}/c.yaml`;
   await writeFile(file, 'port: 77\n');
   const notes: string[] = [];
   const load = (port: string): number =>
@@ -259,10 +259,10 @@ test('addresses of PM are host:port, in any kind of list', () => {
 });
 
 test('a schema that wants to know is told which file a secret came from', async (context) => {
-  const folder = await temporaryFolder(context);
-  await writeFile(`${folder}/token`, 'first\nsecond\n');
-  const given = loadConfig(pmConfigSchema, { flags: { clusterTokenFile: `${folder}/token` } });
-  assert.deepEqual([given.clusterToken, given.clusterTokenFile], ['first\nsecond', `${folder}/token`]);
+  const directory = await temporaryDirectory(context);
+  await writeFile(`${directory}/token`, 'first\nsecond\n');
+  const given = loadConfig(pmConfigSchema, { flags: { clusterTokenFile: `${directory}/token` } });
+  assert.deepEqual([given.clusterToken, given.clusterTokenFile], ['first\nsecond', `${directory}/token`]);
   const told = loadConfig(pmConfigSchema, { env: { TALUS_CLUSTER_TOKEN: 'x' } });
   assert.deepEqual([told.clusterToken, told.clusterTokenFile], ['x', undefined]);
 });
@@ -272,7 +272,7 @@ test('every key of PM is an option with a description and a default that is vali
   for (const option of command.options) assert.ok(option.description.length > 5, option.long);
   const names = command.options.map(({ long }) => long!.slice(2));
   assert.equal(new Set(names).size, names.length);
-  for (const key of Object.keys(pmConfigSchema.shape).map(kebab))
+  for (const key of Object.keys(pmConfigSchema.shape).map(toKebabCase))
     assert.ok(names.includes(key) || names.includes(`${key}-file`), key);
   const config = loadConfig(pmConfigSchema, {});
   assert.deepEqual([config.port, config.dataDir, config.bootstrapNodes], [9300, './data/pm-1', 3]);

@@ -11,10 +11,10 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import type { Command } from 'commander';
-import { talusProgram } from '../../src/cli/program.js';
+import { createProgram } from '../../src/cli/program.js';
 import { startCluster } from '../../src/cli/start/local-cluster.js';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
-import { temporaryFolder } from '../pm/real.js';
+import { temporaryDirectory } from '../pm/real.js';
 import type { LineOutcome } from './lines-process.js';
 
 /** Between a node's RESP port and that of its peers. */
@@ -96,18 +96,18 @@ const RUN_PROCESSES = ['start', 'node', 'pm', 'init', 'join', 'ticket'];
 const COMMON = ['pm', 'cluster-token-file', 'tls-cert-file', 'tls-key-file', 'tls-ca-file'];
 
 test('every command runs with each of its options', async (context) => {
-  const folder = await temporaryFolder(context);
-  const password = join(folder, 'password');
+  const directory = await temporaryDirectory(context);
+  const password = join(directory, 'password');
   await writeFile(password, 'sesame\n');
-  await writeFile(join(folder, 'pm.yaml'), `data-dir: ${join(folder, 'moved')}\n`);
-  await writeFile(join(folder, 'in-a-file.yaml'), `data-dir: ${join(password, 'moved')}\n`);
-  const cluster = await startCluster({ nodes: 1, slots: 2, dataDir: join(folder, 'data') });
+  await writeFile(join(directory, 'pm.yaml'), `data-dir: ${join(directory, 'moved')}\n`);
+  await writeFile(join(directory, 'in-a-file.yaml'), `data-dir: ${join(password, 'moved')}\n`);
+  const cluster = await startCluster({ nodes: 1, slots: 2, dataDir: join(directory, 'data') });
   context.after(() => cluster.stop());
-  const token = join(folder, 'data', 'cluster-token');
+  const token = join(directory, 'data', 'cluster-token');
   assert.notEqual(await readFile(token, 'utf8'), '');
   const filled = (words: string): readonly string[] =>
     words
-      .replaceAll('FOLDER', folder)
+      .replaceAll('FOLDER', directory)
       .replaceAll('PASSWORD', password)
       .replaceAll('PORT', String(cluster.ports[0]))
       .replaceAll('PEER', String(cluster.ports[0]! + PEER_OFFSET))
@@ -119,23 +119,23 @@ test('every command runs with each of its options', async (context) => {
   assert.equal(outcomes.length, lines.length, 'a line ended the process');
   const surprises = outcomes.flatMap(({ stdout, error }, at) => {
     const [words, ends] = lines[at]!;
-    const answer = stdout === '' ? (error ?? '') : stdout;
+    const reply = stdout === '' ? (error ?? '') : stdout;
     // Users' mistakes are told by errors of other kinds.
     const isMistakeOfOurs = /^(Type|Range|Reference|Syntax)Error/.test(error ?? '');
-    return ends.test(answer) && !isMistakeOfOurs ? [] : [`${words}: ${answer}`];
+    return ends.test(reply) && !isMistakeOfOurs ? [] : [`${words}: ${reply}`];
   });
   assert.deepEqual(surprises, []);
-  assert.ok(!existsSync(join(folder, 'moved')), "a dry run has created the new PM's folder");
+  assert.ok(!existsSync(join(directory, 'moved')), "a dry run has created the new PM's folder");
   for (const [words, ends] of LASTING_LINES) await saysSoon([...filled(words), ...reach], ends);
 });
 
 test('the lines of this test use every option that there is', () => {
   const used = new Map<string, string>();
   for (const [words] of [...ADMIN_LINES, ...OTHER_LINES, ...LASTING_LINES]) {
-    const command = commandOf(talusProgram(), words.split(' '));
+    const command = commandOf(createProgram(), words.split(' '));
     used.set(command, `${used.get(command) ?? ''} ${words} `);
   }
-  for (const [name, command] of commandsOf(talusProgram())) {
+  for (const [name, command] of commandsOf(createProgram())) {
     if (command.commands.length > 0 || RUN_PROCESSES.includes(name)) continue;
     const lines = used.get(name);
     assert.ok(lines !== undefined, `no line runs ${name}`);

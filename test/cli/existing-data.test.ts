@@ -11,9 +11,9 @@ import {
 } from '../../src/cli/setup/existing-data.js';
 import { MANAGER_TABLE } from '../../src/cluster/manager-table.js';
 import type { Topology } from '../../src/cluster/topology.js';
-import { identityRow } from '../../src/node/identity/data-directory.js';
-import { lockFolder } from '../../src/runtime/directory-lock.js';
-import { temporaryFolder } from '../pm/real.js';
+import { toStoredIdentity } from '../../src/node/identity/data-directory.js';
+import { lockDirectory } from '../../src/runtime/directory-lock.js';
+import { temporaryDirectory } from '../pm/real.js';
 import { address } from '../pm/world.js';
 
 const TOPOLOGY: Topology = {
@@ -30,7 +30,7 @@ const TOPOLOGY: Topology = {
 };
 
 const RESTORED = {
-  'node-1/identity.json': JSON.stringify(identityRow({ clusterId: 'restored', nodeId: 1 }, 'node-1')),
+  'node-1/identity.json': JSON.stringify(toStoredIdentity({ clusterId: 'restored', nodeId: 1 }, 'node-1')),
   'node-1/topology.json': JSON.stringify(TOPOLOGY),
   'node-1/engine/CURRENT': 'engine',
   'node-1/binlog/1': 'binlog',
@@ -38,7 +38,7 @@ const RESTORED = {
 };
 
 async function directoryWith(context: TestContext, files: Readonly<Record<string, string>>): Promise<string> {
-  const directory = await temporaryFolder(context);
+  const directory = await temporaryDirectory(context);
   for (const [name, text] of Object.entries(files)) {
     mkdirSync(dirname(join(directory, name)), { recursive: true });
     writeFileSync(join(directory, name), text);
@@ -94,7 +94,7 @@ test('an interrupted adoption resumes, and `talus start` stays away from the dir
 
 test('a restored cluster that is running, or has gained a node, is not adopted', async (context) => {
   const running = await directoryWith(context, RESTORED);
-  context.after(await lockFolder(join(running, 'node-1')));
+  context.after(await lockDirectory(join(running, 'node-1')));
   await assert.rejects(readRestoredTopology(running), /is in use/);
 
   const nodes = [...TOPOLOGY.nodes, { nodeId: 2, ...address('node-2', 7010) }];

@@ -1,7 +1,7 @@
 /** What `talus doctor` says of a node: each trouble with where it is, and nothing where all is well. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { findingsOf, type NodeProbe, wordFor } from '../../src/cli/diagnostics/doctor-findings.js';
+import { type NodeProbe, nodeFindings, nodeSelector } from '../../src/cli/diagnostics/doctor-findings.js';
 import type { AdminNode } from '../../src/rpc/admin/admin-wire.js';
 
 const NODE: AdminNode = {
@@ -14,12 +14,14 @@ const WELL: NodeProbe = {
 };
 
 test('all well is one line', () => {
-  assert.deepEqual(findingsOf(NODE, WELL), [{ kind: 'ok', text: 'node-2 (2): ports, clients, clock, disk' }]);
+  assert.deepEqual(nodeFindings(NODE, WELL), [
+    { kind: 'ok', text: 'node-2 (2): ports, clients, clock, disk' },
+  ]);
 });
 
 test('each trouble is named with its place', () => {
   const http = { reasons: ['the node is stopping'], clockAheadMs: 61_000, isDiskLow: true };
-  const found = findingsOf(NODE, { ports: { 9221: undefined, 9421: 'ECONNREFUSED' }, http });
+  const found = nodeFindings(NODE, { ports: { 9221: undefined, 9421: 'ECONNREFUSED' }, http });
   assert.deepEqual(
     found.map(({ kind, text }) => `${kind} ${text}`),
     [
@@ -32,22 +34,22 @@ test('each trouble is named with its place', () => {
 });
 
 test('a node that is down is not asked for more, and one whose HTTP port is closed is no trouble', () => {
-  assert.match(findingsOf({ ...NODE, alive: false }, WELL)[0]!.text, /is down.*talus node replace node-2/);
-  assert.equal(findingsOf(NODE, { ...WELL, http: undefined })[0]!.kind, 'look');
+  assert.match(nodeFindings({ ...NODE, alive: false }, WELL)[0]!.text, /is down.*talus node replace node-2/);
+  assert.equal(nodeFindings(NODE, { ...WELL, http: undefined })[0]!.kind, 'look');
 });
 
 test('of several nodes with one name each is called by its id', () => {
   const lost = { ...NODE, nodeId: 5, alive: false };
-  assert.equal(wordFor(NODE, [NODE]), 'node-2');
+  assert.equal(nodeSelector(NODE, [NODE]), 'node-2');
   assert.match(
-    findingsOf(lost, WELL, false, wordFor(lost, [NODE, lost]))[0]!.text,
+    nodeFindings(lost, WELL, false, nodeSelector(lost, [NODE, lost]))[0]!.text,
     /talus node replace id:5/,
   );
 });
 
 test('a clock that differs from the majority, and a slot that is not corrected yet, are shown with their offsets', () => {
   const http = { ...WELL.http!, clockOffsetMs: -90_000, slotTimeOffsetMs: 7_200_000 };
-  const [clock, slot, ...rest] = findingsOf(NODE, { ...WELL, http }).map(({ text }) => text);
+  const [clock, slot, ...rest] = nodeFindings(NODE, { ...WELL, http }).map(({ text }) => text);
   assert.match(clock!, /its clock is 90 s behind most machines' clocks/);
   assert.match(slot!, /a slot that it leads is 7200 s ahead of most machines' clocks/);
   assert.deepEqual(rest, []);

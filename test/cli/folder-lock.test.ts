@@ -5,44 +5,52 @@ import { once } from 'node:events';
 import { symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { lockFolder, refuseLiveOwner } from '../../src/runtime/directory-lock.js';
-import { openProcessFolder } from '../../src/runtime/process.js';
-import { temporaryFolder } from '../pm/real.js';
+import { lockDirectory, rejectIfDirectoryLocked } from '../../src/runtime/directory-lock.js';
+import { openProcessDirectory } from '../../src/runtime/process.js';
+import { temporaryDirectory } from '../pm/real.js';
 
 test('a folder is held until it is given back, by any of its names', async (context) => {
-  const folder = await temporaryFolder(context);
-  const unlock = await lockFolder(folder);
-  await assert.rejects(refuseLiveOwner(folder), /^Error: data-dir .* is in use by another process$/);
-  await writeFile(join(folder, 'pid'), '4711\n');
-  await symlink(folder, `${folder}/itself`);
-  await assert.rejects(lockFolder(`${folder}/itself`), /is in use by process 4711$/);
+  const directory = await temporaryDirectory(context);
+  const unlock = await lockDirectory(directory);
+  await assert.rejects(
+    rejectIfDirectoryLocked(directory),
+    /^Error: data-dir .* is in use by another process$/,
+  );
+  await writeFile(join(directory, 'pid'), '4711\n');
+  await symlink(directory, `${directory}/itself`);
+  await assert.rejects(lockDirectory(`${directory}/itself`), /is in use by process 4711$/);
   await unlock();
-  await refuseLiveOwner(folder);
-  await refuseLiveOwner(`${folder}/none`);
+  await rejectIfDirectoryLocked(directory);
+  await rejectIfDirectoryLocked(`${directory}/none`);
 });
 
 test('a holder that was killed holds nothing', async (context) => {
-  const folder = await temporaryFolder(context);
+  const directory = await temporaryDirectory(context);
   const lock = new URL('../../src/runtime/directory-lock.js', import.meta.url).href;
   const script = `const { lockFolder } = await import(${JSON.stringify(lock)});
-    await lockFolder(${JSON.stringify(folder)}); console.log('held'); setInterval(() => {}, 1000);`;
+    await lockFolder(${JSON.stringify(directory)}); console.log('held'); setInterval(() => {}, 1000);`;
   const holder = spawn(process.execPath, ['--input-type=module', '-e', script], {
     stdio: ['ignore', 'pipe', 'inherit'],
   });
   context.after(() => holder.kill('SIGKILL'));
   await once(holder.stdout, 'data');
-  await assert.rejects(lockFolder(folder), /in use/);
+  await assert.rejects(lockDirectory(directory), /in use/);
   holder.kill('SIGKILL');
   await once(holder, 'close');
-  await (await lockFolder(folder))();
+  await (await lockDirectory(directory))();
 });
 
 test('the pid of a process that has nothing to do with the folder holds nobody up', async (context) => {
-  const dataDir = await temporaryFolder(context);
+  const dataDir = await temporaryDirectory(context);
   // As a container finds it after an unclean stop: this number is now a Talus process of another folder, or one of its threads.
   const other = spawn(process.execPath, ['-e', 'setInterval(() => {}, 1000)', 'talus'], { stdio: 'ignore' });
   context.after(() => other.kill('SIGKILL'));
   await writeFile(join(dataDir, 'pid'), `${other.pid}\n`);
-  const folder = await openProcessFolder({ dataDir, process: 'node-1', logTo: 'file', logLevel: 'info' });
-  await folder.close();
+  const directory = await openProcessDirectory({
+    dataDir,
+    process: 'node-1',
+    logTo: 'file',
+    logLevel: 'info',
+  });
+  await directory.close();
 });

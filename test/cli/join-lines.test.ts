@@ -1,7 +1,7 @@
 /** What `talus join` says of the cluster: an operator reads the number of machines as the number of copies that the data can have. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { joinedLines } from '../../src/cli/setup/join.js';
+import { joinSummaryLines } from '../../src/cli/setup/join.js';
 import type { AdminNode } from '../../src/rpc/admin/admin-wire.js';
 
 function node(nodeId: number, machine: string, alive = true): AdminNode {
@@ -11,7 +11,7 @@ function node(nodeId: number, machine: string, alive = true): AdminNode {
 
 test('machines that are down are named, and not counted', () => {
   const own = node(4, 'd');
-  assert.deepEqual(joinedLines([node(1, 'a', false), node(2, 'b'), node(3, 'c'), own], own), [
+  assert.deepEqual(joinSummaryLines([node(1, 'a', false), node(2, 'b'), node(3, 'c'), own], own), [
     'n4 (h) is one of 3 machines now. Data is copied to it by itself: npx talus status',
     '  down, not counted   n1 (1)',
   ]);
@@ -19,8 +19,8 @@ test('machines that are down are named, and not counted', () => {
 
 test('nodes on one machine count once, and nodes that name no machine count each', () => {
   const own = node(2, 'a');
-  assert.deepEqual(joinedLines([node(1, 'a'), own], own), [
+  assert.deepEqual(joinSummaryLines([node(1, 'a'), own], own), [
     'n2 (h) runs on the only machine that is up: npx talus status',
   ]);
-  assert.match(joinedLines([node(1, ''), own, node(3, '')], own)[0]!, /one of 3 machines/);
+  assert.match(joinSummaryLines([node(1, ''), own, node(3, '')], own)[0]!, /one of 3 machines/);
 });

@@ -13,15 +13,15 @@ import {
   planLaunch,
   writePlan,
 } from '../../src/cli/start/launch-plan.js';
-import { temporaryFolder } from '../pm/real.js';
+import { temporaryDirectory } from '../pm/real.js';
 
 const OFFSETS = [0, 1, 2, 100, 101, 102, 200, 201, 202, 400, 401, 402, 600, 601, 700];
 
 async function settingsOf(context: TestContext): Promise<LaunchSettings & { readonly port: number }> {
   const port = await freePorts(OFFSETS);
-  const folder = join(await temporaryFolder(context), 'data');
+  const directory = join(await temporaryDirectory(context), 'data');
   const nodes = ['node-1', 'node-2', 'node-3'].map((name, i) => ({ name, port: port + i }));
-  return { folder, port, pm: { port: port + 600 }, nodes };
+  return { directory, port, pm: { port: port + 600 }, nodes };
 }
 
 test('a variable of which no cluster of its own can be made is refused by name, and nothing is written', async (context) => {
@@ -36,7 +36,7 @@ test('a variable of which no cluster of its own can be made is refused by name, 
     ['TALUS_POOL_BYTES', 'much', /pool-bytes \(from TALUS_POOL_BYTES\): "much"/],
   ] as const) {
     await assert.rejects(planLaunch(settings, { [name]: value }), message);
-    assert.equal(existsSync(settings.folder), false);
+    assert.equal(existsSync(settings.directory), false);
   }
 });
 
@@ -51,8 +51,8 @@ test('variables that a cluster can be made with go on working', async (context) 
 
 test('what somebody added to a file stays in it, and counts', async (context) => {
   const settings = await settingsOf(context);
-  const file = join(settings.folder, 'node-2', 'node.yaml');
-  await mkdir(join(settings.folder, 'node-2'), { recursive: true });
+  const file = join(settings.directory, 'node-2', 'node.yaml');
+  await mkdir(join(settings.directory, 'node-2'), { recursive: true });
   await writeFile(file, `# mine\nhttp-port: ${settings.port}\n`);
   await assert.rejects(
     planLaunch(settings, {}),
@@ -61,7 +61,7 @@ test('what somebody added to a file stays in it, and counts', async (context) =>
   await writeFile(file, '# mine\npool-bytes: 8388608\n');
   await writePlan(await planLaunch(settings, {}));
   assert.match(await readFile(file, 'utf8'), /^# mine\npool-bytes: 8388608\nname: node-2\n/);
-  const token = await readFile(join(settings.folder, 'cluster-token'), 'utf8');
+  const token = await readFile(join(settings.directory, 'cluster-token'), 'utf8');
   await writePlan(await planLaunch(settings, {}));
-  assert.equal(await readFile(join(settings.folder, 'cluster-token'), 'utf8'), token);
+  assert.equal(await readFile(join(settings.directory, 'cluster-token'), 'utf8'), token);
 });

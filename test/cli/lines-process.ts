@@ -2,7 +2,7 @@
  * Runs command lines one after the other in this one process, which takes a tenth of the time of a process for each: they come as JSON in the
  * first argument, and what each printed or failed with goes to the parent.
  */
-import { talusProgram } from '../../src/cli/program.js';
+import { createProgram } from '../../src/cli/program.js';
 
 export interface LineOutcome {
   readonly stdout: string;
@@ -20,9 +20,9 @@ for (const words of JSON.parse(process.argv[2]!) as readonly (readonly string[])
   printed = '';
   let error: string | undefined;
   try {
-    await talusProgram().parseAsync(words, { from: 'user' });
-  } catch (why) {
-    error = String((why as Error).stack ?? why);
+    await createProgram().parseAsync(words, { from: 'user' });
+  } catch (cause) {
+    error = String((cause as Error).stack ?? cause);
   }
   process.send!({ stdout: printed, error } satisfies LineOutcome);
 }

@@ -11,9 +11,9 @@ import { join } from 'node:path';
 import { json, text } from 'node:stream/consumers';
 import { after, before, test } from 'node:test';
 import { freePorts } from '../../jepsen-style/ports.js';
-import { outerAddresses } from '../../src/cli/config/local-address.js';
-import { machineFiles } from '../../src/cli/config/node-directory.js';
-import { unitOf } from '../../src/cli/setup/systemd-unit.js';
+import { externalAddresses } from '../../src/cli/config/local-address.js';
+import { nodePaths } from '../../src/cli/config/node-directory.js';
+import { renderUnit } from '../../src/cli/setup/systemd-unit.js';
 import type { Overview, SessionView } from '../../src/pm/dashboard/wire.js';
 import { packageRoot, packageVersion } from '../../src/rpc/grpc/package-root.js';
 import { MEMBER_NAME } from '../../src/rpc/security/credentials.js';
@@ -25,14 +25,14 @@ import { eventually } from '../pm/real.js';
 /** RESP, its cluster, peer and HTTP ports; from the last one on those of managers. */
 const PORTS = [0, 100, 200, 400, 500];
 const running: ChildProcess[] = [];
-let folder: string;
+let directory: string;
 let port: number;
-let ticket: string;
+let joinToken: string;
 
-const folderOf = (name: string): string => join(folder, name);
+const directoryOf = (name: string): string => join(directory, name);
 const optionsOf = (name: string, at: number): readonly string[] => [
   ...['--name', name, '--machine', `machine-${at}`, '--zone', `zone-${at}`, '--host', '127.0.0.1'],
-  ...['--port', `${port + at}`, '--manager-port', `${port + 500 + at * 2}`, '--data-dir', folderOf(name)],
+  ...['--port', `${port + at}`, '--manager-port', `${port + 500 + at * 2}`, '--data-dir', directoryOf(name)],
 ];
 
 /** Until it serves clients; answers what it has shown. */
@@ -51,10 +51,10 @@ function start(...words: readonly string[]): Promise<string> {
 }
 
 const talus = (name: string, ...words: readonly string[]): Promise<Outcome> =>
-  run(process.execPath, [TALUS, ...words], { environment: { TALUS_DATA_DIR: folderOf(name) } });
+  run(process.execPath, [TALUS, ...words], { environment: { TALUS_DATA_DIR: directoryOf(name) } });
 
 before(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'talus-machines-'));
+  directory = await mkdtemp(join(tmpdir(), 'talus-machines-'));
   port = await freePorts([0, 1, 2].flatMap((at) => PORTS.map((offset) => offset + at)).concat(503, 504, 505));
 });
 
@@ -65,13 +65,13 @@ after(async () => {
     child.kill('SIGTERM');
     await closed;
   }
-  await rm(folder, { recursive: true, force: true });
+  await rm(directory, { recursive: true, force: true });
 });
 
 test('two machines with all that may be chosen; commands there need no options', async () => {
   const shown = await start('init', ...optionsOf('first', 0));
-  [ticket = ''] = /\bt1_[\w-]+/.exec(shown) ?? [];
-  await start('join', `127.0.0.1:${port + 500}`, ticket, ...optionsOf('second', 1));
+  [joinToken = ''] = /\bt1_[\w-]+/.exec(shown) ?? [];
+  await start('join', `127.0.0.1:${port + 500}`, joinToken, ...optionsOf('second', 1));
   await eventually('both have all data', async () => {
     const { stdout } = await talus('second', 'status');
     return /first[\s\S]*second[\s\S]*1 slot x 2 of 3 replicas/.test(stdout);
@@ -98,7 +98,7 @@ test('commands use the keys of this machine for any member of its cluster, and f
 });
 
 test('SIGHUP makes a node reopen its log, and does not stop it', async () => {
-  const log = join(folderOf('first'), 'log');
+  const log = join(directoryOf('first'), 'log');
   renameSync(log, `${log}.old`);
   running[0]!.kill('SIGHUP');
   await eventually(
@@ -116,7 +116,7 @@ function askBoard(
   headers: Record<string, string> = {},
   body?: object,
 ): Promise<IncomingMessage> {
-  const ca = readFileSync(machineFiles(folderOf('first')).authority);
+  const ca = readFileSync(nodePaths(directoryOf('first')).ca);
   const where = {
     host: '127.0.0.1',
     port: port + 501 + at * 2,
@@ -132,7 +132,7 @@ function askBoard(
 
 test('status and the board of each machine, over TLS too, show versions, the ends of certificates and missing machines', async () => {
   const endOf = (name: string): number =>
-    Date.parse(new X509Certificate(readFileSync(machineFiles(folderOf(name)).own)).validTo);
+    Date.parse(new X509Certificate(readFileSync(nodePaths(directoryOf(name)).nodePem)).validTo);
   const version = packageVersion();
   const { stdout } = await talus('second', 'status');
   assert.match(stdout, /2 of 3 copies: add machines[\s\S]*VERSION +CERTIFICATE ENDS/);
@@ -140,7 +140,7 @@ test('status and the board of each machine, over TLS too, show versions, the end
     stdout,
     new RegExp(`second .* ${version} +${new Date(endOf('second')).toISOString().slice(0, 10)}\n`),
   );
-  const clusterToken = readFileSync(machineFiles(folderOf('first')).token, 'utf8').trim();
+  const clusterToken = readFileSync(nodePaths(directoryOf('first')).token, 'utf8').trim();
   for (const at of [0, 1]) {
     const host = `127.0.0.1:${port + 501 + at * 2}`;
     assert.match(await (await fetch(`http://${host}/board/`)).text(), /<title>Talus/);
@@ -167,7 +167,7 @@ test('what is in the way is said at once, and nothing is written', async () => {
     const { code, stderr } = await talus('third', ...words);
     assert.equal(code, 1);
     assert.match(stderr, pattern);
-    assert.equal(existsSync(folderOf('third')), false);
+    assert.equal(existsSync(directoryOf('third')), false);
   };
   await says(
     /RESP port: .*:\d+: the address is in use .*: choose another --port/,
@@ -186,12 +186,12 @@ test('what is in the way is said at once, and nothing is written', async () => {
   await says(/no cluster of `talus init` is on this machine/, 'ticket', '--hours', '1');
   const free = ['--port', `${port + 2}`, '--manager-port', `${port + 504}`];
   await says(/no whole ticket/, 'join', '127.0.0.1', 'ticket', ...free);
-  await says(/is no address/, 'join', 'http://127.0.0.1', ticket, ...free);
+  await says(/is no address/, 'join', 'http://127.0.0.1', joinToken, ...free);
   await says(
     /a living node is called first/,
     'join',
     `127.0.0.1:${port + 500}`,
-    ticket,
+    joinToken,
     '--name',
     'first',
     ...free,
@@ -212,16 +212,21 @@ test('the address of the way out is taken before those of bridges for containers
     eth0: [at('fe80::1', 'IPv6'), at('fd00::5', 'IPv6'), at('10.0.0.5')],
     eth1: [at('192.168.7.5')],
   };
-  assert.deepEqual(outerAddresses(interfaces, 'eth1'), ['192.168.7.5', '10.0.0.5', 'fd00::5', '172.17.0.1']);
-  assert.deepEqual(outerAddresses(interfaces, undefined)[0], '10.0.0.5');
-  assert.deepEqual(outerAddresses({ lo: [at('127.0.0.1')] }, undefined), []);
+  assert.deepEqual(externalAddresses(interfaces, 'eth1'), [
+    '192.168.7.5',
+    '10.0.0.5',
+    'fd00::5',
+    '172.17.0.1',
+  ]);
+  assert.deepEqual(externalAddresses(interfaces, undefined)[0], '10.0.0.5');
+  assert.deepEqual(externalAddresses({ lo: [at('127.0.0.1')] }, undefined), []);
 });
 
 test("systemd's unit names paths as systemd reads them", () => {
   const template = readFileSync(join(packageRoot(), 'deploy', 'systemd', 'talus-node@.service'), 'utf8');
-  const unit = unitOf(template, machineFiles('/srv/a b%$'));
+  const unit = renderUnit(template, nodePaths('/srv/a b%$'));
   assert.match(unit, /^ExecStart=".*" "node" "--config" "\/srv\/a b%%\$\$\/node\.yaml"$/m);
   assert.match(unit, /^ReadWritePaths="\/srv\/a b%%\$"$/m);
   assert.doesNotMatch(unit, /^(User|Group|StateDirectory)=|%i/m);
-  assert.match(unitOf(template, machineFiles('/tmp/data')), /^PrivateTmp=no$/m);
+  assert.match(renderUnit(template, nodePaths('/tmp/data')), /^PrivateTmp=no$/m);
 });

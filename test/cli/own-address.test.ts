@@ -5,7 +5,7 @@ import { type NetworkInterfaceInfo, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { currentAddress } from '../../src/cli/config/local-address.js';
-import { machineFiles, seedsWith, withCurrentAddress } from '../../src/cli/config/node-directory.js';
+import { nodePaths, prependSeed, withCurrentAddress } from '../../src/cli/config/node-directory.js';
 import { nodeConfigSchema } from '../../src/node/config/config.js';
 
 function on(address: string): NetworkInterfaceInfo[] {
@@ -49,5 +49,5 @@ test('only an address that once belonged to the machine is replaced', async (t) 
   assert.deepEqual(announced({ advertiseHost: '198.51.100.1' }), ['198.51.100.1', old]);
   assert.deepEqual(announced({ advertiseHost: 'db1.test' }), ['db1.test', old]);
   await writeFile(join(dataDir, 'node.yaml'), 'pm: [a:1, b:1]\n');
-  assert.deepEqual(seedsWith('b:1', machineFiles(dataDir)), ['b:1', 'a:1']);
+  assert.deepEqual(prependSeed('b:1', nodePaths(dataDir)), ['b:1', 'a:1']);
 });

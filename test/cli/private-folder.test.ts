@@ -3,25 +3,25 @@ import assert from 'node:assert/strict';
 import { chmod, mkdir, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { openProcessFolder } from '../../src/runtime/process.js';
-import { temporaryFolder } from '../pm/real.js';
+import { openProcessDirectory } from '../../src/runtime/process.js';
+import { temporaryDirectory } from '../pm/real.js';
 
-const rightsOf = async (path: string): Promise<string> => ((await stat(path)).mode & 0o777).toString(8);
+const permissionsOf = async (path: string): Promise<string> => ((await stat(path)).mode & 0o777).toString(8);
 
 async function opened(dataDir: string): Promise<void> {
-  const folder = await openProcessFolder({ dataDir, process: 'test', logTo: 'file', logLevel: 'info' });
-  folder.log.info('a line');
-  await folder.close();
+  const directory = await openProcessDirectory({ dataDir, process: 'test', logTo: 'file', logLevel: 'info' });
+  directory.log.info('a line');
+  await directory.close();
 }
 
 test('a new data folder, and one that was open to everybody, are closed at the start', async (context) => {
-  const folder = await temporaryFolder(context);
-  await opened(join(folder, 'new'));
+  const directory = await temporaryDirectory(context);
+  await opened(join(directory, 'new'));
   assert.deepEqual(
-    [await rightsOf(join(folder, 'new')), await rightsOf(join(folder, 'new', 'log'))],
+    [await permissionsOf(join(directory, 'new')), await permissionsOf(join(directory, 'new', 'log'))],
     ['700', '600'],
   );
-  const old = join(folder, 'old');
+  const old = join(directory, 'old');
   await mkdir(join(old, 'engine'), { recursive: true });
   await writeFile(join(old, 'topology.json'), '{}');
   for (const [name, mode] of [
@@ -31,17 +31,20 @@ test('a new data folder, and one that was open to everybody, are closed at the s
   ] as const)
     await chmod(join(old, name), mode);
   await opened(old);
-  const rights = [old, join(old, 'engine'), join(old, 'topology.json')].map(rightsOf);
-  assert.deepEqual(await Promise.all(rights), ['700', '700', '600']);
+  const permissions = [old, join(old, 'engine'), join(old, 'topology.json')].map(permissionsOf);
+  assert.deepEqual(await Promise.all(permissions), ['700', '700', '600']);
 });
 
 test('a folder that holds files of others keeps its rights, and so do these', async (context) => {
-  const folder = join(await temporaryFolder(context), 'shared');
-  await mkdir(folder);
-  await writeFile(join(folder, 'page.html'), '');
-  await chmod(folder, 0o755);
-  await chmod(join(folder, 'page.html'), 0o644);
-  await opened(folder);
-  assert.deepEqual([await rightsOf(folder), await rightsOf(join(folder, 'page.html'))], ['755', '644']);
-  assert.equal(await rightsOf(join(folder, 'log')), '600');
+  const directory = join(await temporaryDirectory(context), 'shared');
+  await mkdir(directory);
+  await writeFile(join(directory, 'page.html'), '');
+  await chmod(directory, 0o755);
+  await chmod(join(directory, 'page.html'), 0o644);
+  await opened(directory);
+  assert.deepEqual(
+    [await permissionsOf(directory), await permissionsOf(join(directory, 'page.html'))],
+    ['755', '644'],
+  );
+  assert.equal(await permissionsOf(join(directory, 'log')), '600');
 });

@@ -11,9 +11,9 @@ import { managerSettings } from '../../src/cluster/manager-settings.js';
 import { nodeMetrics } from '../../src/node/admin/metrics.js';
 import { nodeConfigSchema } from '../../src/node/config/config.js';
 import { pmConfigSchema } from '../../src/pm/config.js';
-import { healthOf } from '../../src/pm/services/health.js';
+import { createHealth } from '../../src/pm/services/health.js';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
-import { kebab } from '../../src/runtime/config.js';
+import { toKebabCase } from '../../src/runtime/config.js';
 
 const BEGIN = '<!-- reference: begin -->\n';
 const END = '<!-- reference: end -->';
@@ -58,8 +58,8 @@ interface Setting {
 function reference(): string {
   // Only names and texts are asked for, so there need not be anything to measure.
   const node = nodeMetrics({ replicas: {} } as never, {} as never);
-  const pm = healthOf({} as never, {} as never).metrics;
-  const managing = new Set(Object.keys(managerSettings({ replaceAfterSeconds: 0 })).map(kebab));
+  const pm = createHealth({} as never, {} as never).metrics;
+  const managing = new Set(Object.keys(managerSettings({ replaceAfterSeconds: 0 })).map(toKebabCase));
   const isManaging = ({ name }: Setting): boolean => managing.has(name.replace(/-file$/, ''));
   const ofNode = settingsOf(nodeConfigSchema);
   const ofPm = settingsOf(pmConfigSchema);
@@ -88,7 +88,7 @@ function settingsOf(schema: z.ZodObject): readonly Setting[] {
     const facts = value as SettingFacts;
     // A secret is set by its file, which has no text of its own.
     if (facts.description === undefined) return [];
-    const name = facts.secret ? `${kebab(key)}-file` : kebab(key);
+    const name = facts.secret ? `${toKebabCase(key)}-file` : toKebabCase(key);
     const text = `${facts.secret ? 'file that holds: ' : ''}${facts.description}`;
     return [{ name, default: shown(facts.default), text: text.replace(/[|<]/g, '\\$&') }];
   });

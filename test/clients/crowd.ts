@@ -28,10 +28,10 @@ export function startAll(cluster: TalusCluster): readonly Started[] {
     program.modes.map((mode): Started => {
       const name = `${program.library}, ${mode}`;
       try {
-        const worker = startProgram(program, mode, portOf(mode), cluster.folder);
+        const worker = startProgram(program, mode, portOf(mode), cluster.directory);
         return { name, worker, missing: undefined };
-      } catch (why) {
-        return { name, worker: undefined, missing: (why as Error).message };
+      } catch (error) {
+        return { name, worker: undefined, missing: (error as Error).message };
       }
     }),
   );

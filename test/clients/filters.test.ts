@@ -42,7 +42,7 @@ for (const [name, library, protocols] of VERSIONS)
     });
 
 /** Names of figures are written differently by versions and protocols. */
-function figures(info: unknown): Record<string, unknown> {
+function stats(info: unknown): Record<string, unknown> {
   const entries = info instanceof Map ? [...info] : Object.entries(info as object);
   return Object.fromEntries(
     entries.map(([name, value]) => [String(name).toLowerCase().replaceAll(' ', ''), value]),
@@ -57,7 +57,7 @@ async function filters(client: Client, tag: string): Promise<void> {
   assert.equal(await client.bf.exists(bloom, 'two'), true);
   assert.deepEqual(await client.bf.mExists(bloom, ['one', 'three']), [true, false]);
   assert.equal(await client.bf.card(bloom), 2);
-  assert.equal(figures(await client.bf.info(bloom)).capacity, 1000);
+  assert.equal(stats(await client.bf.info(bloom)).capacity, 1000);
   const { chunk, iterator } = await client.bf.scanDump(bloom, 0);
   assert.equal(iterator, 1);
   assert.ok(chunk.length > 0);
@@ -76,7 +76,7 @@ async function sketches(client: Client, tag: string): Promise<void> {
   assert.equal(await client.cms.initByDim(counts, 1000, 5), 'OK');
   assert.deepEqual(await client.cms.incrBy(counts, [{ item: 'a', incrementBy: 3 }]), [3]);
   assert.deepEqual(await client.cms.query(counts, ['a', 'b']), [3, 0]);
-  assert.equal(figures(await client.cms.info(counts)).width, 1000);
+  assert.equal(stats(await client.cms.info(counts)).width, 1000);
 
   assert.equal(await client.topK.reserve(top, 2), 'OK');
   assert.deepEqual(await client.topK.add(top, ['a', 'a', 'b']), [null, null, null]);

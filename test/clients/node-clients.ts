@@ -114,8 +114,8 @@ export function startNodeClient(name: string, mode: Mode, port: number): Worker 
   const worker = new Worker(`${name}-${mode}`);
   const told = (error: Error): void => void worker.errors.push(`${error.name} ${error.message}`);
   const connect = (): Promise<Client> => NODE_CLIENTS[name]!(mode, port, told);
-  void work(worker, connect, told).catch((why: Error) => {
-    worker.problem = why.stack ?? String(why);
+  void work(worker, connect, told).catch((reason: Error) => {
+    worker.problem = reason.stack ?? String(reason);
   });
   return worker;
 }

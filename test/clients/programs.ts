@@ -14,7 +14,7 @@ export interface Program {
   readonly library: DebianLibrary;
   readonly modes: readonly Mode[];
   /** What runs it; a folder is there for what has to be built. */
-  command(folder: string): readonly string[];
+  command(directory: string): readonly string[];
 }
 
 const file = (name: string): string => join(packageRoot(), 'test', 'clients', 'programs', name);
@@ -32,18 +32,18 @@ export const PROGRAMS: readonly Program[] = [
   { library: 'libhiredis-dev', modes: ['single'], command: builtHiredis },
 ];
 
-function builtHiredis(folder: string): readonly string[] {
-  const program = join(folder, 'hiredis');
+function builtHiredis(directory: string): readonly string[] {
+  const program = join(directory, 'hiredis');
   const built = spawnSync('cc', ['-o', program, file('hiredis.c'), '-lhiredis'], { encoding: 'utf8' });
   if (built.status !== 0) throw new Error(`hiredis.c: ${built.stderr}`);
   return [program];
 }
 
 /** Throws an Error that says why the library can't be had. */
-export function startProgram(program: Program, mode: Mode, port: number, folder: string): Worker {
+export function startProgram(program: Program, mode: Mode, port: number, directory: string): Worker {
   requireLibrary(program.library);
   const worker = new Worker(`${program.library}-${mode}`);
-  const [command, ...args] = program.command(folder);
+  const [command, ...args] = program.command(directory);
   const child = spawn(command!, [...args, String(port), worker.name, mode], {
     stdio: ['ignore', 'pipe', 'pipe'],
   });

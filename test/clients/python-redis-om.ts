@@ -13,7 +13,7 @@ const run = promisify(execFile);
 const PACKAGES = ['redis-om=0.3.5', 'python=3.13', 'pydantic<2.12'];
 const INSTALL_MS_MAX = 240_000;
 
-export type Python = { readonly program: string } | { readonly whyMissing: string };
+export type Python = { readonly program: string } | { readonly reasonMissing: string };
 
 export async function pythonWithRedisOm(): Promise<Python> {
   const prefix = join(packageRoot(), '.out', 'redis-om');
@@ -29,9 +29,9 @@ export async function pythonWithRedisOm(): Promise<Python> {
     return { program: installed };
   } catch (thrown) {
     const { code, message } = thrown as NodeJS.ErrnoException;
-    const why = code === 'ENOENT' ? 'micromamba is not on PATH' : message.trim().split('\n').at(-1);
+    const reason = code === 'ENOENT' ? 'micromamba is not on PATH' : message.trim().split('\n').at(-1);
     return {
-      whyMissing: `python3 has no redis_om that works, and ${PACKAGES.join(' ')} was not installed: ${why}`,
+      reasonMissing: `python3 has no redis_om that works, and ${PACKAGES.join(' ')} was not installed: ${reason}`,
     };
   }
 }

@@ -12,7 +12,7 @@ const PROGRAM = join(packageRoot(), 'test', 'clients', 'programs', 'redis_om_py.
 
 test('redis-om for Python keeps objects as documents and as hashes', async (context) => {
   const python = await pythonWithRedisOm();
-  if ('whyMissing' in python) return context.skip(python.whyMissing);
+  if ('reasonMissing' in python) return context.skip(python.reasonMissing);
   const cluster = await TalusCluster.start({ nodes: 2, args: SEVERAL_SLOTS });
   context.after(() => cluster.stop());
   const ports = cluster.addresses.map(({ port }) => `${port}`);

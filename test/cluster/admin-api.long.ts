@@ -15,43 +15,43 @@ const ADMIN = 'talus.admin.v1.AdminService';
 interface Example {
   readonly request: object;
   /** What the answer, or the refusal of something that is not to be done now, has in it. */
-  readonly answers: RegExp;
+  readonly replies: RegExp;
 }
 
 /** In an order in which each finds what it needs. */
 const EXAMPLES: Readonly<Record<string, Example>> = {
-  GetCluster: { request: {}, answers: /"clusterId"/ },
-  ListNodes: { request: {}, answers: /"name":\s*"node-4"/ },
-  CreateTable: { request: { name: 'orders', slots: 2 }, answers: /"name":\s*"orders"/ },
-  ListTables: { request: {}, answers: /"name":\s*"orders"/ },
-  ListSlots: { request: { table: 'orders', pageSize: 1 }, answers: /"nextPageToken":\s*"1"/ },
+  GetCluster: { request: {}, replies: /"clusterId"/ },
+  ListNodes: { request: {}, replies: /"name":\s*"node-4"/ },
+  CreateTable: { request: { name: 'orders', slots: 2 }, replies: /"name":\s*"orders"/ },
+  ListTables: { request: {}, replies: /"name":\s*"orders"/ },
+  ListSlots: { request: { table: 'orders', pageSize: 1 }, replies: /"nextPageToken":\s*"1"/ },
   SetTablePassword: {
     request: { name: 'orders', password: 'sesame' },
-    answers: /"passwordProtected":\s*true/,
+    replies: /"passwordProtected":\s*true/,
   },
-  UpdateTable: { request: { name: 'orders', replicas: 1 }, answers: /"replicas":\s*1/ },
-  DropTable: { request: { name: 'orders' }, answers: /^\{\}$/m },
-  DropUser: { request: { name: 'nobody' }, answers: /nobody/ },
-  TransferLeader: { request: { table: 'default', slot: 0, toNode: 'node-9' }, answers: /no node .*node-9/ },
+  UpdateTable: { request: { name: 'orders', replicas: 1 }, replies: /"replicas":\s*1/ },
+  DropTable: { request: { name: 'orders' }, replies: /^\{\}$/m },
+  DropUser: { request: { name: 'nobody' }, replies: /nobody/ },
+  TransferLeader: { request: { table: 'default', slot: 0, toNode: 'node-9' }, replies: /no node .*node-9/ },
   RecoverSlot: {
     request: { table: 'default', slot: 0, dryRun: true },
-    answers: /nothing is to be recovered/,
+    replies: /nothing is to be recovered/,
   },
   // A node is there once it has told something.
-  GetActivity: { request: { rowsMax: 3 }, answers: /"name":\s*"node-\d"/ },
-  GetBoard: { request: {}, answers: /\/board\// },
-  GetBoardView: { request: { name: 'overview' }, answers: /clusterId/ },
-  Rebalance: { request: { dryRun: true }, answers: /^\{/m },
-  DrainNode: { request: { node: 'node-4' }, answers: /"kind":\s*"drain"/ },
-  ListOperations: { request: {}, answers: /"kind":\s*"drain"/ },
-  CancelOperation: { request: { id: 1 }, answers: /"id":\s*"1"/ },
-  ActivateNode: { request: { node: 'node-4' }, answers: /"name":\s*"node-4"/ },
+  GetActivity: { request: { rowsMax: 3 }, replies: /"name":\s*"node-\d"/ },
+  GetBoard: { request: {}, replies: /\/board\// },
+  GetBoardView: { request: { name: 'overview' }, replies: /clusterId/ },
+  Rebalance: { request: { dryRun: true }, replies: /^\{/m },
+  DrainNode: { request: { node: 'node-4' }, replies: /"kind":\s*"drain"/ },
+  ListOperations: { request: {}, replies: /"kind":\s*"drain"/ },
+  CancelOperation: { request: { id: 1 }, replies: /"id":\s*"1"/ },
+  ActivateNode: { request: { node: 'node-4' }, replies: /"name":\s*"node-4"/ },
   MoveSlot: {
     request: { table: 'default', slot: 0, fromNode: 'node-1', toNode: 'node-1' },
-    answers: /slot 0 of default/,
+    replies: /slot 0 of default/,
   },
-  ReplaceNode: { request: { node: 'node-1', by: 'node-1' }, answers: /can't take its own place/ },
-  RemoveNode: { request: { node: 'node-1' }, answers: /node \d \(node-1\) lives/ },
+  ReplaceNode: { request: { node: 'node-1', by: 'node-1' }, replies: /can't take its own place/ },
+  RemoveNode: { request: { node: 'node-1' }, replies: /node \d \(node-1\) lives/ },
 };
 
 let cluster: TalusCluster;
@@ -73,6 +73,6 @@ test('each method answers', async () => {
   const methods = (await buf('', '--list-methods')).trim().split('\n');
   const ofAdmin = methods.filter((name) => name.startsWith(`${ADMIN}/`)).map((name) => name.split('/')[1]);
   assert.deepEqual(ofAdmin.sort(), Object.keys(EXAMPLES).sort());
-  for (const [method, { request, answers }] of Object.entries(EXAMPLES))
-    assert.match(await buf(`/${ADMIN}/${method}`, '--data', JSON.stringify(request)), answers, method);
+  for (const [method, { request, replies }] of Object.entries(EXAMPLES))
+    assert.match(await buf(`/${ADMIN}/${method}`, '--data', JSON.stringify(request)), replies, method);
 });

@@ -52,7 +52,7 @@ async function askAll(): Promise<readonly Asked[]> {
   );
 }
 
-async function allAnswered(asked: readonly Asked[]): Promise<void> {
+async function allReplied(asked: readonly Asked[]): Promise<void> {
   const left = (): readonly Asked[] => asked.filter((one) => !one.look());
   await within('all answered', () => {
     const [one] = left();
@@ -69,7 +69,7 @@ async function allAnswered(asked: readonly Asked[]): Promise<void> {
 test('every command is answered while the other nodes hang, and what is asked next as well', async () => {
   for (const name of PEERS) signal(cluster.pidOf(name), 'SIGSTOP');
   try {
-    await allAnswered(await askAll());
+    await allReplied(await askAll());
   } finally {
     for (const name of PEERS) signal(cluster.pidOf(name), 'SIGCONT');
   }
@@ -95,5 +95,5 @@ test('SYNC ends in a closed connection, also where the client wants to hear noth
 test('a node that stops answers every command or closes its connection', async () => {
   const asked = await askAll();
   signal(cluster.pidOf('node-1'), 'SIGTERM');
-  await allAnswered(asked);
+  await allReplied(asked);
 });

@@ -71,7 +71,7 @@ test('a failed start can be repeated when the port is free', async (context) => 
 
 test('the data folder cannot be written', async (context) => {
   const cluster = await prepared(context);
-  await mkdir(cluster.folder, { recursive: true });
+  await mkdir(cluster.directory, { recursive: true });
   // Root may write anywhere, but not below a file.
   await writeFile(cluster.dataDir, 'a file\n');
   assertOneLine(

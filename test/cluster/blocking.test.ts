@@ -89,10 +89,10 @@ test('CLIENT UNBLOCK finds a client that uses tracking', async () => {
 test('CLIENT UNBLOCK, sorted sets, moves within a slot and beyond it', async () => {
   const [one, other] = [connect(2), connect(2)];
   const id = await one.client('ID');
-  const refused = assert.rejects(one.bzpopmin('scores', 0), /UNBLOCKED client unblocked via CLIENT UNBLOCK/);
+  const rejected = assert.rejects(one.bzpopmin('scores', 0), /UNBLOCKED client unblocked via CLIENT UNBLOCK/);
   await blocked(2, 1);
   assert.equal(await other.client('UNBLOCK', id, 'ERROR'), 1);
-  await refused;
+  await rejected;
   assert.equal(await other.client('UNBLOCK', id), 0);
   const moved = one.blmove('{m}from', '{m}to', 'LEFT', 'RIGHT', 0);
   await blocked(2, 1);
@@ -170,14 +170,14 @@ test('who waits does so through the death of leaders, and the next element is hi
 
 test('a node that comes back says from its first word what it understands: nothing is refused meanwhile', async () => {
   const client = connect(1);
-  const refused: string[] = [];
+  const rejected: string[] = [];
   cluster.startAgain('node-2');
   await within('node-2 is back', async () => {
-    await client.blpop('nothing', 0.01).catch((why) => refused.push(String(why)));
+    await client.blpop('nothing', 0.01).catch((reason) => rejected.push(String(reason)));
     return cluster.isReady(2);
   });
   assert.deepEqual(
-    refused.filter((why) => why.includes('upgraded')),
+    rejected.filter((reason) => reason.includes('upgraded')),
     [],
   );
 });

@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { freePorts } from '../../jepsen-style/ports.js';
 import { RespClient } from '../../jepsen-style/resp-client.js';
 import { type NodeConfig, nodeConfigSchema } from '../../src/node/config/config.js';
-import { foundCluster } from '../../src/node/disk/init-cluster.js';
+import { initCluster } from '../../src/node/disk/init-cluster.js';
 import { AdminClient } from '../../src/rpc/admin/admin-client.js';
 import { loadSecurity } from '../../src/rpc/security/credentials.js';
 import { loadConfig } from '../../src/runtime/config.js';
@@ -31,7 +31,7 @@ export class CarriedCluster {
   }
 
   private constructor(
-    readonly folder: string,
+    readonly directory: string,
     private readonly port: number,
   ) {}
 
@@ -44,7 +44,7 @@ export class CarriedCluster {
   }
 
   dataDir(node: number): string {
-    return join(this.folder, `node-${node}`);
+    return join(this.directory, `node-${node}`);
   }
 
   /** `pm`: whom the node asks first. */
@@ -55,13 +55,13 @@ export class CarriedCluster {
       ...[`port: ${port}`, `cluster-port: ${port + 1}`, `peer-port: ${port + 2}`, `http-port: ${port + 3}`],
       ...['manager: true', `manager-port: ${port + 4}`, `pm: [${pm}]`, 'drain-notice-ms: 0', ...more],
     ];
-    await mkdir(this.folder, { recursive: true });
+    await mkdir(this.directory, { recursive: true });
     await writeFile(this.configFile(node), `${lines.join('\n')}\n`);
     return loadConfig(nodeConfigSchema, { file: this.configFile(node) });
   }
 
   async found(): Promise<void> {
-    await foundCluster(await this.configure(1, this.managerAddress(1)));
+    await initCluster(await this.configure(1, this.managerAddress(1)));
   }
 
   start(node: number): void {
@@ -89,7 +89,7 @@ export class CarriedCluster {
   }
 
   /** Asks the manager of this node, and no other. */
-  async admin<Answer>(node: number, ask: (client: AdminClient) => Promise<Answer>): Promise<Answer> {
+  async admin<Reply>(node: number, ask: (client: AdminClient) => Promise<Reply>): Promise<Reply> {
     const addresses = [this.managerAddress(node)];
     const client = new AdminClient({ addresses, security: loadSecurity({}), env: systemEnv(silentLog) });
     try {
@@ -109,10 +109,10 @@ export class CarriedCluster {
 
   async stop(): Promise<void> {
     await Promise.all([...this.children.keys()].map((node) => this.end(node, 'SIGTERM')));
-    if (existsSync(this.folder)) await rm(this.folder, { recursive: true, force: true });
+    if (existsSync(this.directory)) await rm(this.directory, { recursive: true, force: true });
   }
 
   private configFile(node: number): string {
-    return join(this.folder, `node-${node}.yaml`);
+    return join(this.directory, `node-${node}.yaml`);
   }
 }

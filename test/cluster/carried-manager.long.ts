@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { rm } from 'node:fs/promises';
 import { after, before, test } from 'node:test';
 import { MANAGER_TABLE } from '../../src/cluster/manager-table.js';
-import { foundCluster } from '../../src/node/disk/init-cluster.js';
+import { initCluster } from '../../src/node/disk/init-cluster.js';
 import { CarriedCluster } from './carried-cluster.js';
 import { run } from './processes.js';
 import { TALUS } from './talus-cluster.js';
@@ -45,7 +45,7 @@ test('one node is a cluster, with a table and its own manager', async () => {
   await within('it serves', async () => JSON.stringify(await call(1, 'SET', 'key', 'value')).includes('OK'));
   const config = await cluster.configure(1, cluster.managerAddress(1));
   await cluster.end(1, 'SIGTERM');
-  await assert.rejects(foundCluster(config), /belongs to node 1 of cluster/, 'a cluster is founded once');
+  await assert.rejects(initCluster(config), /belongs to node 1 of cluster/, 'a cluster is founded once');
   cluster.start(1);
 });
 

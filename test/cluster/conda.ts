@@ -7,7 +7,7 @@ import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 const INSTALL_MS_MAX = 300_000;
 
 /** Why conda-forge cannot be used here; undefined if it can. */
-export function whyNoConda(): string | undefined {
+export function reasonNoConda(): string | undefined {
   return spawnSync('micromamba', ['--version']).status === 0 ? undefined : 'micromamba is not installed';
 }
 

@@ -1,18 +1,18 @@
 /** The lines of the damage matrix that differ most from each other; all of them are in damage.long.ts. */
 import { after, before, test } from 'node:test';
 import { BINLOG_LINES, ENGINE_LINES } from './damage-lines.js';
-import { DamagedCluster } from './damaged-cluster.js';
+import { CorruptCluster } from './damaged-cluster.js';
 
 const LINES = [BINLOG_LINES[0]!, ENGINE_LINES[3]!];
 
-let damaged: DamagedCluster;
+let corrupt: CorruptCluster;
 
 before(async () => {
-  damaged = await DamagedCluster.start();
+  corrupt = await CorruptCluster.start();
 });
 
-after(() => damaged?.cluster.stop());
+after(() => corrupt?.cluster.stop());
 
 LINES.forEach((line, i) => {
-  test(`${line.what}: named, rebuilt, nothing lost`, () => damaged.assertRebuilt(1 + (i % 3), line));
+  test(`${line.what}: named, rebuilt, nothing lost`, () => corrupt.assertRebuilt(1 + (i % 3), line));
 });

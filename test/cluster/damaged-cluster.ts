@@ -30,7 +30,7 @@ export interface Harm {
   readonly what: string;
   /** Below the node's folder: the last file that fits. */
   readonly file: RegExp;
-  readonly folder: 'binlog' | 'engine';
+  readonly directory: 'binlog' | 'engine';
   readonly which?: 'first' | 'middle' | 'last';
   readonly how: (file: string) => Promise<void>;
   /** In the node's log. */
@@ -66,8 +66,8 @@ async function edit(file: string, change: (bytes: Buffer) => void): Promise<void
   await writeFile(file, bytes);
 }
 
-export class DamagedCluster {
-  static async start(): Promise<DamagedCluster> {
+export class CorruptCluster {
+  static async start(): Promise<CorruptCluster> {
     const cluster = await TalusCluster.start({
       args: ['--slots', `${SLOTS}`],
       environment: {
@@ -79,9 +79,9 @@ export class DamagedCluster {
         TALUS_LOG_MEMORY_BYTES_MAX: '1024',
       },
     });
-    const damaged = new DamagedCluster(cluster);
-    for (let round = 0; round < 12; round++) await damaged.write();
-    return damaged;
+    const corrupt = new CorruptCluster(cluster);
+    for (let round = 0; round < 12; round++) await corrupt.write();
+    return corrupt;
   }
 
   private readonly acknowledged = new Map<string, string>();
@@ -91,13 +91,13 @@ export class DamagedCluster {
 
   /** Stops the node, harms it, starts it, and waits until all is well again. */
   async assertRebuilt(node: number, harm: Harm): Promise<void> {
-    if (harm.folder === 'engine') await this.makeTables(node);
+    if (harm.directory === 'engine') await this.makeTables(node);
     // Each in a checkpoint of its own.
     for (let round = 0; round < 4; round++) {
       await this.write();
       await sleep(CHECKPOINT_MS * 2);
     }
-    if (harm.folder === 'binlog' && harm.which === 'last') await this.lengthenNewest(node);
+    if (harm.directory === 'binlog' && harm.which === 'last') await this.lengthenNewest(node);
     await this.kill(node);
     await harm.how(await this.fileOf(node, harm));
     await this.write(node);
@@ -130,7 +130,7 @@ export class DamagedCluster {
   }
 
   private async newestSegment(node: number): Promise<string> {
-    const names = await readdir(join(this.folderOf(node), 'binlog'));
+    const names = await readdir(join(this.directoryOf(node), 'binlog'));
     return names.sort().at(-1)!;
   }
 
@@ -149,7 +149,8 @@ export class DamagedCluster {
       last = JSON.stringify({ slots, keys, acknowledged: this.acknowledged.size });
       return (
         slots.every(
-          ({ asWished, replicas }) => asWished && replicas.every(({ damaged }) => damaged === ''),
+          ({ asWished: asDesired, replicas }) =>
+            asDesired && replicas.every(({ damaged: corrupt }) => corrupt === ''),
         ) && keys.every((count) => count === this.acknowledged.size)
       );
     };
@@ -206,12 +207,12 @@ export class DamagedCluster {
     return outcome.stdout;
   }
 
-  folderOf(node: number): string {
+  directoryOf(node: number): string {
     return join(this.cluster.dataDir, `node-${node}`);
   }
 
-  private async fileOf(node: number, { folder, file, which = 'last' }: Harm): Promise<string> {
-    const path = join(this.folderOf(node), folder);
+  private async fileOf(node: number, { directory, file, which = 'last' }: Harm): Promise<string> {
+    const path = join(this.directoryOf(node), directory);
     const names = (await readdir(path)).filter((name) => file.test(name)).sort();
     assert.ok(names.length > (which === 'middle' ? 2 : 0), `${file} in ${path}: ${names}`);
     const at = which === 'first' ? 0 : which === 'last' ? names.length - 1 : Math.floor(names.length / 2);
@@ -219,7 +220,7 @@ export class DamagedCluster {
   }
 
   private logFile(node: number): string {
-    return join(this.folderOf(node), 'log');
+    return join(this.directoryOf(node), 'log');
   }
 
   private logSize(node: number): number {

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { Disks } from '../../jepsen-style/disks.js';
 import { type ClusterOptions, TalusCluster } from './talus-cluster.js';
 
-export { whyNoDisks } from '../../jepsen-style/disks.js';
+export { reasonNoDisks } from '../../jepsen-style/disks.js';
 
 const BALLAST = 'ballast';
 const CHUNK_BYTES = 4096;
@@ -17,17 +17,17 @@ const CHUNK_BYTES = 4096;
 export class DiskedCluster {
   static async start(options: ClusterOptions & { readonly mib: number }): Promise<DiskedCluster> {
     const cluster = await TalusCluster.prepare(options);
-    const folders = cluster.names
+    const directories = cluster.names
       .filter((name) => name.startsWith('node'))
       .map((name) => join(cluster.dataDir, name));
-    const disks = Disks.make(join(cluster.folder, 'disks'), folders, options.mib);
-    const made = new DiskedCluster(cluster, disks, folders);
+    const disks = Disks.make(join(cluster.directory, 'disks'), directories, options.mib);
+    const made = new DiskedCluster(cluster, disks, directories);
     try {
       await cluster.launch();
       disks.settle();
-    } catch (why) {
+    } catch (error) {
       await made.stop();
-      throw why;
+      throw error;
     }
     return made;
   }
@@ -35,17 +35,17 @@ export class DiskedCluster {
   private constructor(
     readonly cluster: TalusCluster,
     readonly disks: Disks,
-    private readonly folders: readonly string[],
+    private readonly directories: readonly string[],
   ) {}
 
   freeBytes(node: number): number {
-    const { bavail, bsize } = statfsSync(this.folders[node - 1]!);
+    const { bavail, bsize } = statfsSync(this.directories[node - 1]!);
     return bavail * bsize;
   }
 
   /** Somebody else's file takes the room, at once, but for so much; 0: to the last block. */
   fill(node: number, leftBytes: number): void {
-    const path = join(this.folders[node - 1]!, BALLAST);
+    const path = join(this.directories[node - 1]!, BALLAST);
     this.empty(node);
     const bytes = this.freeBytes(node) - leftBytes;
     const step = leftBytes === 0 ? bytes - 64 * CHUNK_BYTES : bytes;
@@ -56,8 +56,8 @@ export class DiskedCluster {
 
   /** The room is back. */
   empty(node: number): void {
-    const folder = this.folders[node - 1]!;
-    for (const name of [BALLAST, `${BALLAST}-rest`]) rmSync(join(folder, name), { force: true });
+    const directory = this.directories[node - 1]!;
+    for (const name of [BALLAST, `${BALLAST}-rest`]) rmSync(join(directory, name), { force: true });
   }
 
   async stop(): Promise<void> {
@@ -70,8 +70,8 @@ export class DiskedCluster {
   private fillUp(path: string): void {
     try {
       for (;;) writeFileSync(`${path}-rest`, Buffer.alloc(CHUNK_BYTES, 1), { flag: 'a' });
-    } catch (why) {
-      if ((why as NodeJS.ErrnoException).code !== 'ENOSPC') throw why;
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'ENOSPC') throw error;
     }
   }
 }

@@ -78,14 +78,14 @@ async function talus(...words: readonly string[]): Promise<void> {
 
 /** On a folder of its own, with the settings of node 3. */
 async function startFresh(node: number): Promise<void> {
-  const folder = join(cluster.dataDir, `node-${node}`);
+  const directory = join(cluster.dataDir, `node-${node}`);
   const settings = await readFile(join(cluster.dataDir, 'node-3', 'node.yaml'), 'utf8');
-  await rm(folder, { recursive: true, force: true });
-  await mkdir(folder);
+  await rm(directory, { recursive: true, force: true });
+  await mkdir(directory);
   const own = settings
     .replaceAll('node-3', `node-${node}`)
     .replace(/^port: .*$/m, `port: ${cluster.respPort(node)}`);
-  await writeFile(join(folder, 'node.yaml'), own);
+  await writeFile(join(directory, 'node.yaml'), own);
   cluster.startAgain(`node-${node}`);
   await within(`node ${node} is ready`, () => cluster.isReady(node));
 }

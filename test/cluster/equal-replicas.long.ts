@@ -13,7 +13,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { digestsAt } from '../../jepsen-style/engine-digests.js';
 import { isAlive, signal, waitUntil } from '../../jepsen-style/processes.js';
 import type { RespClient } from '../../jepsen-style/resp-client.js';
-import { temporaryFolder } from '../pm/real.js';
+import { temporaryDirectory } from '../pm/real.js';
 import { runTalus } from '../transfer/servers.js';
 import { TalusCluster } from './talus-cluster.js';
 
@@ -141,10 +141,10 @@ async function isIdle(cluster: TalusCluster, name: string): Promise<boolean> {
   return true;
 }
 
-async function checkBackup(backup: string, folder: string, workload: Workload): Promise<void> {
-  const { code, stderr } = await runTalus('restore', backup, '--data-dir', join(folder, 'data')).end;
+async function checkBackup(backup: string, directory: string, workload: Workload): Promise<void> {
+  const { code, stderr } = await runTalus('restore', backup, '--data-dir', join(directory, 'data')).end;
   assert.equal(code, 0, stderr);
-  const cluster = await TalusCluster.start({ args: SLOTS, nodes: 1, folder });
+  const cluster = await TalusCluster.start({ args: SLOTS, nodes: 1, directory });
   const client = await cluster.connect(1, 60_000);
   try {
     await workload.checkAll(client);
@@ -157,7 +157,7 @@ async function checkBackup(backup: string, folder: string, workload: Workload): 
 test('replicas stay equal under overwrites and deletes during throttled backups and snapshots', {
   timeout: SECONDS * 1000 + 4 * WAIT_MS_MAX,
 }, async (t) => {
-  const folder = await temporaryFolder(t);
+  const directory = await temporaryDirectory(t);
   const environment = {
     TALUS_POOL_BYTES: `${4 * MIB}`,
     TALUS_LOG_TAIL_BYTES: `${2 * MIB}`,
@@ -167,7 +167,7 @@ test('replicas stay equal under overwrites and deletes during throttled backups 
   const cluster = await TalusCluster.start({ args: SLOTS, environment });
   t.after(() => cluster.stop());
   const workload = new Workload();
-  const backup = join(folder, 'backup');
+  const backup = join(directory, 'backup');
   const token = join(cluster.dataDir, 'cluster-token');
   const backUp = async (): Promise<boolean> => {
     const { code, stderr } = await runTalus(
@@ -219,5 +219,5 @@ test('replicas stay equal under overwrites and deletes during throttled backups 
     digests.push((await digestsAt(join(cluster.dataDir, `node-${node}`, 'engine'))).toSorted());
   assert.equal(digests[0]!.length, 2);
   assert.deepEqual(digests.slice(1), [digests[0], digests[0]]);
-  await checkBackup(backup, folder, workload);
+  await checkBackup(backup, directory, workload);
 });

@@ -47,10 +47,10 @@ const disk = realDisk(config);
 await runNode(config, [], {
   files: watchedFiles(disk.files, listen),
   engine: (env, fatal) => {
-    const { openEngine, renewEngine } = disk.engine(env, fatal);
+    const { openEngine, replaceEngine } = disk.engine(env, fatal);
     return {
       openEngine: async () => watchedEngine(await openEngine(), listen),
-      renewEngine: async () => watchedEngine(await renewEngine(), listen),
+      replaceEngine: async () => watchedEngine(await replaceEngine(), listen),
     };
   },
 });

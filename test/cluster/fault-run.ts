@@ -19,9 +19,9 @@ export async function faultRun(
   seconds: number,
   ...words: readonly string[]
 ): Promise<string> {
-  const folder = await mkdtemp(join(tmpdir(), 'talus-faults-'));
-  context.after(() => rm(folder, { recursive: true, force: true }));
-  const options = ['--time', `${seconds}`, '--operations-min', '500', '--dir', folder];
+  const directory = await mkdtemp(join(tmpdir(), 'talus-faults-'));
+  context.after(() => rm(directory, { recursive: true, force: true }));
+  const options = ['--time', `${seconds}`, '--operations-min', '500', '--dir', directory];
   const limits = { timeoutMs: (seconds + AROUND_SECONDS) * 1000 };
   const outcome = await run(process.execPath, [JEPSEN, ...options, ...words], limits);
   assert.equal(outcome.code, 0, outcome.stdout + outcome.stderr);

@@ -9,11 +9,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { isAlive, signal } from '../../jepsen-style/processes.js';
 import { differences } from '../../jepsen-style/replicas.js';
 import type { RespClient } from '../../jepsen-style/resp-client.js';
-import { DiskedCluster, whyNoDisks } from './disked-cluster.js';
+import { DiskedCluster, reasonNoDisks } from './disked-cluster.js';
 import { Load } from './load.js';
 import { within } from './within.js';
 
-const skip = whyNoDisks() ?? false;
+const skip = reasonNoDisks() ?? false;
 const SLOTS = 4;
 const MIB = 1 << 20;
 const MARK = 32 * MIB;

@@ -23,7 +23,7 @@ export const HURRIED: WriterHabits = { writers: 1, pauseMs: 8, patienceMs: 250 }
 
 const RECONNECT_MS = 20;
 
-interface SlotFigures {
+interface SlotStats {
   lastAtMs: number;
   longestGapMs: number;
   /** Acknowledged since the mark. */
@@ -31,7 +31,7 @@ interface SlotFigures {
 }
 
 export class GapWriter {
-  private readonly slots: SlotFigures[];
+  private readonly slots: SlotStats[];
   private readonly outcomes = new Map<string, number>();
   private readonly running: Promise<unknown>;
   private isOver = false;
@@ -61,9 +61,9 @@ export class GapWriter {
   /** Gaps are counted from here on; one that began before counts whole. */
   mark(): void {
     this.outcomes.clear();
-    for (const figures of this.slots) {
-      figures.longestGapMs = 0;
-      figures.count = 0;
+    for (const stats of this.slots) {
+      stats.longestGapMs = 0;
+      stats.count = 0;
     }
   }
 
@@ -118,11 +118,11 @@ export class GapWriter {
   }
 
   private acknowledge(slot: number): void {
-    const figures = this.slots[slot]!;
+    const stats = this.slots[slot]!;
     const nowMs = performance.now();
-    figures.longestGapMs = Math.max(figures.longestGapMs, nowMs - figures.lastAtMs);
-    figures.lastAtMs = nowMs;
-    figures.count++;
+    stats.longestGapMs = Math.max(stats.longestGapMs, nowMs - stats.lastAtMs);
+    stats.lastAtMs = nowMs;
+    stats.count++;
   }
 
   private failed(error: string): void {

@@ -13,9 +13,9 @@ import { run } from './processes.js';
 const BENCH = join(packageRoot(), 'dist', 'bench', 'main.js');
 
 async function measured(context: TestContext, ...words: readonly string[]): Promise<string> {
-  const folder = await mkdtemp(join(tmpdir(), 'talus-gaps-'));
-  context.after(() => rm(folder, { recursive: true, force: true }));
-  const outcome = await run(process.execPath, [BENCH, ...words], { environment: { BENCH_OUT: folder } });
+  const directory = await mkdtemp(join(tmpdir(), 'talus-gaps-'));
+  context.after(() => rm(directory, { recursive: true, force: true }));
+  const outcome = await run(process.execPath, [BENCH, ...words], { environment: { BENCH_OUT: directory } });
   assert.ok([0, 1, 2].includes(outcome.code), outcome.stdout + outcome.stderr);
   assert.equal(outcome.stderr, '');
   return outcome.stdout;

@@ -25,7 +25,7 @@ let pids: Readonly<Record<string, number>>;
 before(async () => {
   cluster = await TalusCluster.prepare();
   await mkdir(join(cluster.dataDir, 'pm-1'), { recursive: true });
-  const file = join(cluster.folder, 'password');
+  const file = join(cluster.directory, 'password');
   await writeFile(file, `${PASSWORD}\n`, { mode: 0o600 });
   await writeFile(join(cluster.dataDir, 'pm-1', 'pm.yaml'), `# ours\ndefault-table-password-file: ${file}\n`);
   await cluster.launch();

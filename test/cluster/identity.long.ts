@@ -44,7 +44,7 @@ class Machines {
     const machines = new Machines(await mkdtemp(join(tmpdir(), 'talus-identity-')), port);
     t.after(async () => {
       await machines.kill(NODES);
-      await rm(machines.folder, { recursive: true, force: true });
+      await rm(machines.directory, { recursive: true, force: true });
     });
     for (const node of NODES) machines.move(node);
     for (const node of NODES) machines.start(node, NODES, '--bootstrap');
@@ -53,12 +53,12 @@ class Machines {
   }
 
   private constructor(
-    readonly folder: string,
+    readonly directory: string,
     private readonly firstPort: number,
   ) {}
 
   dataDir(node: number): string {
-    return join(this.folder, `node-${node}`);
+    return join(this.directory, `node-${node}`);
   }
 
   newPlace(): Place {

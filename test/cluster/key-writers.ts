@@ -22,13 +22,13 @@ const TIMEOUT_MS = 15_000;
 const RECONNECT_MS = 50;
 /** Between two commands of one writer: the machine has other things to do. */
 const PAUSE_MS = 2;
-const ANSWER_MS_MAX = 60_000;
+const REPLY_MS_MAX = 60_000;
 
 export class KeyWriters {
   /** Commands acknowledged. */
   acknowledged = 0;
   /** What else was heard, and how often. */
-  readonly refusals = new Map<string, number>();
+  readonly rejections = new Map<string, number>();
   /** Replies that the model doesn't know. */
   readonly faults: string[] = [];
   private readonly writers: Writer[];
@@ -42,7 +42,7 @@ export class KeyWriters {
       isPaused: () => this.paused,
       isOver: () => this.over,
       acknowledge: () => void this.acknowledged++,
-      refuse: (why) => void this.refusals.set(why, (this.refusals.get(why) ?? 0) + 1),
+      reject: (reason) => void this.rejections.set(reason, (this.rejections.get(reason) ?? 0) + 1),
       fault: (what) => void this.faults.push(what),
     };
     this.writers = addresses.flatMap((address, at) =>
@@ -57,7 +57,7 @@ export class KeyWriters {
     const deadlineMs = performance.now() + timeoutMs;
     while (this.acknowledged < from + commands) {
       if (performance.now() > deadlineMs) {
-        const heard = JSON.stringify([...this.refusals]);
+        const heard = JSON.stringify([...this.rejections]);
         throw new Error(`stuck at ${this.acknowledged - from} of ${commands} commands; heard were ${heard}`);
       }
       await sleep(10);
@@ -69,7 +69,7 @@ export class KeyWriters {
   async flush(address: Address): Promise<void> {
     this.paused = true;
     while (this.writers.some((writer) => writer.isBusy)) await sleep(5);
-    await untilAnswered(address, ['FLUSHALL']);
+    await untilReplied(address, ['FLUSHALL']);
     for (const writer of this.writers) writer.begin();
     this.paused = false;
   }
@@ -84,7 +84,7 @@ export class KeyWriters {
   async assertAllThere(address: Address): Promise<number> {
     const expected = this.writers.flatMap((writer) => writer.expected());
     for (const { key, kind, possible } of expected) {
-      const found = kind.shown(await untilAnswered(address, kind.read(key)));
+      const found = kind.shown(await untilReplied(address, kind.read(key)));
       assert.ok(
         possible.some((one) => one.length === found.length && one.every((part, i) => part === found[i])),
         `${key}: ${JSON.stringify(found).slice(0, 2000)}, not ${JSON.stringify(possible).slice(0, 4000)}`,
@@ -98,7 +98,7 @@ interface WriterWorld {
   isPaused(): boolean;
   isOver(): boolean;
   acknowledge(): void;
-  refuse(why: string): void;
+  reject(reason: string): void;
   fault(what: string): void;
 }
 
@@ -147,8 +147,8 @@ class Writer {
       this.client ??= await RespClient.connect(this.address, TIMEOUT_MS);
       const step = this.kind.step(this.state, this.key, this.random);
       this.take(step, await this.client.call(...step.argv));
-    } catch (why) {
-      this.world.refuse(`connect: ${(why as Error).message}`);
+    } catch (error) {
+      this.world.reject(`connect: ${(error as Error).message}`);
       await sleep(RECONNECT_MS);
     } finally {
       if (this.client?.isOpen === false) this.client = undefined;
@@ -164,7 +164,7 @@ class Writer {
       this.world.acknowledge();
       return;
     }
-    this.world.refuse(`${outcome.kind}: ${outcome.error}`);
+    this.world.reject(`${outcome.kind}: ${outcome.error}`);
     if (outcome.kind === 'unknown') {
       const possible = [this.kind.text(this.state), this.kind.text(after)];
       this.left.push({ key: this.key, kind: this.kind, possible });
@@ -179,20 +179,20 @@ class Writer {
 }
 
 /** Asks again and again, on connections of its own. */
-async function untilAnswered(
+async function untilReplied(
   address: Address,
   argv: readonly string[],
 ): Promise<Exclude<RespReply, { kind: 'error' }>> {
   let last = '';
-  for (const deadlineMs = performance.now() + ANSWER_MS_MAX; performance.now() < deadlineMs; ) {
+  for (const deadlineMs = performance.now() + REPLY_MS_MAX; performance.now() < deadlineMs; ) {
     try {
       const client = await RespClient.connect(address, TIMEOUT_MS);
       const outcome = await client.call(...argv);
       client.close();
       if (outcome.kind === 'ok') return outcome.reply;
       last = JSON.stringify(outcome);
-    } catch (why) {
-      last = String(why);
+    } catch (error) {
+      last = String(error);
     }
     await sleep(RECONNECT_MS);
   }

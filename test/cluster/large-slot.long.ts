@@ -1,7 +1,7 @@
 /** A slot of many gigabytes, TALUS_SLOT_GIB of them, is moved to another node while clients go on writing to it. */
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { ask } from '../../src/import-export/client/command-runner.js';
+import { sendWithRetries } from '../../src/import-export/client/command-runner.js';
 import { seededRandom } from '../../src/runtime/random.js';
 import { eventually, realEnv } from '../pm/real.js';
 import { clientOf, runTalus } from '../transfer/servers.js';
@@ -25,7 +25,7 @@ test(`a slot of ${GIB} GiB moves under writes`, async (context) => {
       value.writeUInt32BE(at + i);
       return ['SET', `large:${at + i}`, Buffer.from(value)] as const;
     });
-    const replies = await ask(client, realEnv, some);
+    const replies = await sendWithRetries(client, realEnv, some);
     assert.ok(
       replies.every(({ kind }) => kind === 'simple'),
       JSON.stringify(replies[0]),
@@ -57,7 +57,7 @@ test(`a slot of ${GIB} GiB moves under writes`, async (context) => {
   let longestMs = 0;
   while (!isOver) {
     const askedMs = performance.now();
-    const [reply] = await ask(client, realEnv, [['SET', `small:${writes % 10_000}`, writes]]);
+    const [reply] = await sendWithRetries(client, realEnv, [['SET', `small:${writes % 10_000}`, writes]]);
     assert.equal(reply!.kind, 'simple', JSON.stringify(reply));
     longestMs = Math.max(longestMs, performance.now() - askedMs);
     writes++;
@@ -69,7 +69,7 @@ test(`a slot of ${GIB} GiB moves under writes`, async (context) => {
     `${seconds.toFixed(0)} s; ${writes} writes meanwhile, the longest ${longestMs.toFixed(0)} ms`,
   );
   await eventually('every key is there', async () => {
-    const [size] = await ask(client, realEnv, [['DBSIZE']]);
+    const [size] = await sendWithRetries(client, realEnv, [['DBSIZE']]);
     return size?.kind === 'integer' && Number(size.value) === keys + Math.min(writes, 10_000);
   });
 });

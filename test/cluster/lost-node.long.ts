@@ -62,10 +62,10 @@ test('a node dies for good: status begins with it, and a fresh one at its ports 
   await within('it is missed', async () => /2 of 3 copies, node-2 \(\d\) is down/.test(await risks()));
   assert.match(await talus(0, 'status', ...pm()), /^AT RISK\n {2}table default, slots 0-3: 2 of 3 copies/);
   assert.match(await talus(1, 'node', 'remove', 'node-2', ...pm()), /4 slots count on node \d \(node-2\)/);
-  const folder = join(cluster.dataDir, 'node-2');
-  await cp(folder, join(cluster.folder, 'old-machine'), { recursive: true });
-  for (const name of await readdir(folder)) {
-    if (name !== 'node.yaml') await rm(join(folder, name), { recursive: true });
+  const directory = join(cluster.dataDir, 'node-2');
+  await cp(directory, join(cluster.directory, 'old-machine'), { recursive: true });
+  for (const name of await readdir(directory)) {
+    if (name !== 'node.yaml') await rm(join(directory, name), { recursive: true });
   }
   cluster.startAgain('node-2');
   await within('the newcomer is ready', () => cluster.isReady(2));
@@ -88,7 +88,14 @@ test('the old machine comes back: it is refused, and says why', async () => {
   signal(cluster.pidOf('node-2'), 'SIGTERM');
   await within('its ports are free', () => !cluster.pidFiles().includes('node-2'));
   const config = join(cluster.dataDir, 'node-2', 'node.yaml');
-  const said = await talus(1, 'node', '--config', config, '--data-dir', join(cluster.folder, 'old-machine'));
+  const said = await talus(
+    1,
+    'node',
+    '--config',
+    config,
+    '--data-dir',
+    join(cluster.directory, 'old-machine'),
+  );
   assert.match(said, /node \d \(node-2\) was removed from the cluster at .*with an empty data-dir it joins/);
   cluster.startAgain('node-2');
   await within('the newcomer is back', () => cluster.isReady(2));

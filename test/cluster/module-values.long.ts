@@ -3,14 +3,19 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, before, type TestContext, test } from 'node:test';
 import type { Argv } from '../../src/import-export/client/command-encoding.js';
-import { ask } from '../../src/import-export/client/command-runner.js';
-import type { SteadyClient } from '../../src/import-export/client/reconnecting-client.js';
-import { bytesOf, numberOf, stringsOf, textOf } from '../../src/import-export/client/reply-accessors.js';
-import { contentOf, keysOf } from '../../src/pm/dashboard/key-browser.js';
+import { sendWithRetries } from '../../src/import-export/client/command-runner.js';
+import type { ReconnectingClient } from '../../src/import-export/client/reconnecting-client.js';
+import {
+  replyBytes,
+  replyNumber,
+  replyStrings,
+  replyText,
+} from '../../src/import-export/client/reply-accessors.js';
+import { listKeys, readValue } from '../../src/pm/dashboard/key-browser.js';
 import type { Reply } from '../../src/resp/reply.js';
 import { MODULE_KINDS, type ModuleKind } from '../../src/util/module-kinds.js';
 import { restored } from '../backup/bank.js';
-import { eventually, realEnv, temporaryFolder } from '../pm/real.js';
+import { eventually, realEnv, temporaryDirectory } from '../pm/real.js';
 import { clientOf, runTalus } from '../transfer/servers.js';
 import { RawSocket } from './raw-socket.js';
 import { TalusCluster } from './talus-cluster.js';
@@ -84,7 +89,7 @@ const [SMALL, LARGE] = [16, 4000];
 const LATER_MS = 4_102_444_800_000;
 
 let cluster: TalusCluster;
-let client: SteadyClient;
+let client: ReconnectingClient;
 
 before(async () => {
   cluster = await TalusCluster.start({ nodes: 2, args: ['--slots', '4'] });
@@ -101,9 +106,9 @@ const ACCESS = { table: 'default', user: '', password: '' };
 const node = () => ({ host: '127.0.0.1', respPort: cluster.port });
 const call = (line: string, key: string): string[] =>
   line.split(' ').map((word) => (word === 'K' ? key : word));
-const all = (...commands: readonly Argv[]) => ask(client, realEnv, commands);
+const all = (...commands: readonly Argv[]) => sendWithRetries(client, realEnv, commands);
 const one = async (...argv: Argv): Promise<Reply> => (await all(argv))[0]!;
-const dump = async (key: string): Promise<Buffer | undefined> => bytesOf(await one('dump', key));
+const dump = async (key: string): Promise<Buffer | undefined> => replyBytes(await one('dump', key));
 
 async function make(kind: ModuleKind, key: string, size: number): Promise<void> {
   const numbers = Array.from({ length: size / 8 }, (_, n) => n);
@@ -145,9 +150,9 @@ for (const kind of MODULE_KINDS) {
     test(`${kind} of ${size}: TYPE, MEMORY USAGE, COPY, RENAME, MULTI, scripts and expiry`, async () => {
       const name = `${category}:${size}`;
       await make(kind, name, size);
-      const [unchanged, answer] = [await dump(name), await one(...call(read, name))];
-      assert.equal(textOf(await one('type', name)), kind);
-      assert.ok(numberOf(await one('memory', 'usage', name))! > size);
+      const [unchanged, reply] = [await dump(name), await one(...call(read, name))];
+      assert.equal(replyText(await one('type', name)), kind);
+      assert.ok(replyNumber(await one('memory', 'usage', name))! > size);
       await one('pexpireat', name, LATER_MS);
 
       // Most of these names lie in other slots than the original, and the last one in the same.
@@ -157,17 +162,17 @@ for (const kind of MODULE_KINDS) {
       const [plain, first, second, scripted] = copies;
       await one(...call(change, plain));
       const changed = await dump(plain);
-      assert.notDeepEqual(await one(...call(read, plain)), answer);
+      assert.notDeepEqual(await one(...call(read, plain)), reply);
       await all(['multi'], call(change, first), call(change, second), ['exec']);
       await one('eval', 'return redis.call(unpack(ARGV))', 1, scripted, ...call(change, scripted));
       for (const copy of copies) {
         assert.deepEqual(await dump(copy), changed, copy);
-        assert.equal(numberOf(await one('pexpiretime', copy)), LATER_MS, 'a change keeps the expiry');
+        assert.equal(replyNumber(await one('pexpiretime', copy)), LATER_MS, 'a change keeps the expiry');
       }
       assert.deepEqual(await dump(name), unchanged, 'copies share nothing with their original');
 
       await one('pexpire', plain, 1);
-      await eventually('the key expires', async () => textOf(await one('type', plain)) === 'none');
+      await eventually('the key expires', async () => replyText(await one('type', plain)) === 'none');
       await make(kind, plain, size);
       assert.deepEqual(await dump(plain), unchanged, 'nothing is left of the value that expired');
     });
@@ -180,11 +185,11 @@ for (const kind of MODULE_KINDS) {
     const tracking = await listener(context, 'client tracking on', call(read, key).join(' '));
     const watching = await clientOf(cluster.respPort(2));
     context.after(() => watching.close());
-    await watching.askAll([['watch', key]]);
+    await watching.sendAll([['watch', key]]);
     await one(...call(change, key));
     await subscriber(`\r\n${change.split(' ')[0]}\r\n`);
     await tracking(`invalidate\r\n*1\r\n$${key.length}\r\n${key}\r\n`);
-    assert.equal((await watching.askAll([['multi'], call(change, key), ['exec']]))[2]!.kind, 'null');
+    assert.equal((await watching.sendAll([['multi'], call(change, key), ['exec']]))[2]!.kind, 'null');
     await one('pexpire', key, 1);
     await subscriber('\r\nexpired\r\n');
   });
@@ -198,7 +203,7 @@ for (const kind of MODULE_KINDS) {
     const others = MODULE_KINDS.filter((other) => other !== kind).map((other) =>
       call(KINDS[other].read, key),
     );
-    const [, allowed, ...refused] = await user.askAll([
+    const [, allowed, ...rejected] = await user.sendAll([
       ['auth', category, 'secret'],
       call(read, key),
       call(read, 'other'),
@@ -206,7 +211,7 @@ for (const kind of MODULE_KINDS) {
       ...others,
     ]);
     assert.deepEqual(allowed, await one(...call(read, key)));
-    for (const reply of refused) assert.match(reply.kind === 'error' ? reply.text : reply.kind, /^NOPERM/);
+    for (const reply of rejected) assert.match(reply.kind === 'error' ? reply.text : reply.kind, /^NOPERM/);
   });
 
   test(`${kind}: the board finds it by SCAN with its type, and shows it`, async () => {
@@ -214,8 +219,8 @@ for (const kind of MODULE_KINDS) {
     await all(['set', 'board:text', 1]);
     await make(kind, key, SMALL);
     const request = { ...ACCESS, pattern: 'board:*', type: kind, cursor: '0' };
-    assert.deepEqual((await keysOf(node(), request)).keys, [{ key, type: kind, ttlMs: -1 }]);
-    const { rows } = await contentOf(node(), { ...ACCESS, key, cursor: '0' });
+    assert.deepEqual((await listKeys(node(), request)).keys, [{ key, type: kind, ttlMs: -1 }]);
+    const { rows } = await readValue(node(), { ...ACCESS, key, cursor: '0' });
     assert.deepEqual(
       rows.find(([name]) => name === row[0]),
       row,
@@ -226,7 +231,7 @@ for (const kind of MODULE_KINDS) {
 test('the board shows a document page by page, and only the types in a large one', async () => {
   const shown = async (value: unknown, cursor = '0') => {
     await one('json.set', 'shown', '$', JSON.stringify(value));
-    const page = await contentOf(node(), { ...ACCESS, key: 'shown', cursor });
+    const page = await readValue(node(), { ...ACCESS, key: 'shown', cursor });
     return [page.size, page.cursor, page.rows.at(-1)!.map((cell) => Buffer.from(cell, 'latin1').toString())];
   };
   const numbers = Array.from({ length: 102 }, (_, n) => -n);
@@ -242,15 +247,15 @@ test('all kinds come through splits and a backup unchanged', async (context) => 
   for (const kind of MODULE_KINDS)
     for (const size of [SMALL, LARGE])
       for (const n of [1, 2, 3]) await make(kind, `kept:${kind}:${size}:${n}`, size);
-  const questions = stringsOf(await one('keys', 'kept:*')).map((key) => ['dump', key]);
+  const questions = replyStrings(await one('keys', 'kept:*')).map((key) => ['dump', key]);
   assert.equal(questions.length, 6 * MODULE_KINDS.length);
   const dumps = await all(...questions);
   await talus('table', 'slots', 'default', '8', '--wait');
   assert.deepEqual(await all(...questions), dumps);
-  const folder = await temporaryFolder(context);
-  await talus('backup', join(folder, 'backup'));
-  const fromBackup = await restored(join(folder, 'backup'), join(folder, 'restored'), [], (other) =>
-    ask(other, realEnv, questions),
+  const directory = await temporaryDirectory(context);
+  await talus('backup', join(directory, 'backup'));
+  const fromBackup = await restored(join(directory, 'backup'), join(directory, 'restored'), [], (other) =>
+    sendWithRetries(other, realEnv, questions),
   );
   assert.deepEqual(fromBackup, dumps);
 });

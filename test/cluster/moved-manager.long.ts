@@ -22,7 +22,7 @@ const [DRY_RUN = [], TO_NODES = [], TO_PM = []] = [...PAGE.matchAll(/^npx talus 
   ([, line]) => line!.trim().split(' '),
 );
 
-class Story {
+class Scenario {
   readonly written = new Set<string>();
   /** Errors that clients got while no node was being restarted. */
   readonly errors: string[] = [];
@@ -120,73 +120,74 @@ class Story {
   }
 }
 
-async function upgrade(story: Story): Promise<void> {
-  const { cluster } = story;
-  const refusal = async (): Promise<string> => (await story.talus(cluster.pmAddress, ...TO_NODES)).stderr;
-  assert.match(await refusal(), /PM is of an earlier version/);
-  await story.end('pm-1');
+async function upgrade(scenario: Scenario): Promise<void> {
+  const { cluster } = scenario;
+  const rejection = async (): Promise<string> =>
+    (await scenario.talus(cluster.pmAddress, ...TO_NODES)).stderr;
+  assert.match(await rejection(), /PM is of an earlier version/);
+  await scenario.end('pm-1');
   cluster.startAgain('pm-1', TALUS);
   await within('the older nodes are named', async () => {
-    assert.match(await refusal(), /older release \(node-\d, node-\d, node-\d\)/);
+    assert.match(await rejection(), /older release \(node-\d, node-\d, node-\d\)/);
     return true;
   });
   for (const node of NODES) {
-    const lines = `\nmanager: true\nmanager-port: ${story.managerPort(node)}\n`;
+    const lines = `\nmanager: true\nmanager-port: ${scenario.managerPort(node)}\n`;
     appendFileSync(join(cluster.dataDir, `node-${node}`, 'node.yaml'), lines);
-    await story.restart([node]);
+    await scenario.restart([node]);
   }
 }
 
-async function intoNodes(story: Story, releasedProgram: string): Promise<void> {
-  const { cluster } = story;
+async function intoNodes(scenario: Scenario, releasedProgram: string): Promise<void> {
+  const { cluster } = scenario;
   await within('the move is possible', async () =>
     /can move[\s\S]*replace-after-seconds: 0 until now, 600/.test(
-      await story.must(cluster.pmAddress, ...DRY_RUN),
+      await scenario.must(cluster.pmAddress, ...DRY_RUN),
     ),
   );
-  const byNode = await story.talus(story.managerAt(1), ...TO_NODES);
+  const byNode = await scenario.talus(scenario.managerAt(1), ...TO_NODES);
   assert.match(byNode.stderr, new RegExp(`must be named itself: --pm ${cluster.pmAddress}`));
-  assert.match(await story.must(cluster.pmAddress, ...TO_NODES), /has moved to the nodes/);
-  await story.end('pm-1');
-  await story.manages(story.managerAt(2), ['before', 'carried']);
-  assert.match(await story.must(story.managerAt(3), ...TO_NODES), /already/);
+  assert.match(await scenario.must(cluster.pmAddress, ...TO_NODES), /has moved to the nodes/);
+  await scenario.end('pm-1');
+  await scenario.manages(scenario.managerAt(2), ['before', 'carried']);
+  assert.match(await scenario.must(scenario.managerAt(3), ...TO_NODES), /already/);
   // The released PM can't read the marked metadata: it either stops, or logs that and runs on without any.
   cluster.startAgain('pm-1', releasedProgram);
-  const folder = join(cluster.dataDir, 'pm-1');
-  const said = (): string => cluster.output + readFileSync(join(folder, 'log'), 'utf8');
+  const directory = join(cluster.dataDir, 'pm-1');
+  const said = (): string => cluster.output + readFileSync(join(directory, 'log'), 'utf8');
   await within('the released PM refuses the metadata', () => said().includes('metadata of another version'));
-  assert.notEqual((await story.talus(cluster.pmAddress, 'table', 'create', 'never')).code, 0);
-  if (isAlive(Number(readFileSync(join(folder, 'pid'), 'utf8')))) await story.end('pm-1');
+  assert.notEqual((await scenario.talus(cluster.pmAddress, 'table', 'create', 'never')).code, 0);
+  if (isAlive(Number(readFileSync(join(directory, 'pid'), 'utf8')))) await scenario.end('pm-1');
   cluster.startAgain('pm-1', TALUS);
   await within('the old PM says where the metadata went', async () => {
-    const { stderr } = await story.talus(cluster.pmAddress, 'table', 'create', 'never');
+    const { stderr } = await scenario.talus(cluster.pmAddress, 'table', 'create', 'never');
     return stderr.includes('has moved to the nodes: ask there (--pm 127');
   });
   // The nodes' files name the old PM, which runs.
-  await story.restart([1]);
-  await story.end('pm-1');
+  await scenario.restart([1]);
+  await scenario.end('pm-1');
 }
 
-async function toEtcd(story: Story, etcd: string): Promise<string> {
-  const { cluster } = story;
-  const folder = join(cluster.dataDir, 'pm-2');
-  const file = join(folder, 'pm.yaml');
-  mkdirSync(folder);
+async function toEtcd(scenario: Scenario, etcd: string): Promise<string> {
+  const { cluster } = scenario;
+  const directory = join(cluster.dataDir, 'pm-2');
+  const file = join(directory, 'pm.yaml');
+  mkdirSync(directory);
   const lines = [
-    `data-dir: ${folder}`,
-    `port: ${story.managerPort(4)}`,
-    `cluster-token-file: ${story.tokenFile}`,
+    `data-dir: ${directory}`,
+    `port: ${scenario.managerPort(4)}`,
+    `cluster-token-file: ${scenario.tokenFile}`,
   ];
   writeFileSync(file, [...lines, `metadata: etcd://${etcd}`, ''].join('\n'));
   const words = TO_PM.map((word) => (word === 'new-pm.yaml' ? file : word));
-  assert.match(await story.must(story.managerAt(1), ...words), /has moved to a PM process with etcd:/);
-  assert.match(await story.must(story.managerAt(1), ...words), /already/);
+  assert.match(await scenario.must(scenario.managerAt(1), ...words), /has moved to a PM process with etcd:/);
+  assert.match(await scenario.must(scenario.managerAt(1), ...words), /already/);
   cluster.startAgain('pm-2', TALUS);
-  const pm = story.managerAt(4);
-  await story.manages(pm, ['before', 'carried', 'etcd']);
+  const pm = scenario.managerAt(4);
+  await scenario.manages(pm, ['before', 'carried', 'etcd']);
   // No node's file names the new PM.
-  await story.restart(NODES);
-  await story.manages(pm, ['etcd', 'restarted']);
+  await scenario.restart(NODES);
+  await scenario.manages(pm, ['etcd', 'restarted']);
   return pm;
 }
 
@@ -196,25 +197,25 @@ test('a released cluster is upgraded, and its manager moved into the nodes, to e
   context.after(() => released.remove());
   const etcd = await startEtcd(context);
   const cluster = await TalusCluster.start({ program: released.program, args: ['--slots', '4'] });
-  const story = new Story(cluster, await freePorts([0, 1, 2, 3, 4, 5, 6, 7]));
+  const scenario = new Scenario(cluster, await freePorts([0, 1, 2, 3, 4, 5, 6, 7]));
   context.after(async () => {
-    await story.stopWriting();
+    await scenario.stopWriting();
     await cluster.stop();
   });
-  await story.must(cluster.pmAddress, 'table', 'create', 'before', '--slots', '1');
-  assert.match(await story.call(1, 'ACL', 'SETUSER', 'reader', 'on', '>secret', '~*', '+get'), /OK/);
-  await upgrade(story);
-  await intoNodes(story, released.program);
-  const pm = await toEtcd(story, etcd.address);
-  await story.must(pm, ...TO_NODES);
-  await story.end('pm-2');
-  await story.manages(story.managerAt(1), ['before', 'carried', 'etcd', 'restarted', 'last']);
-  await story.stopWriting();
-  assert.deepEqual(story.errors, []);
-  assert.match(await story.call(3, 'AUTH', 'reader', 'secret'), /OK/);
+  await scenario.must(cluster.pmAddress, 'table', 'create', 'before', '--slots', '1');
+  assert.match(await scenario.call(1, 'ACL', 'SETUSER', 'reader', 'on', '>secret', '~*', '+get'), /OK/);
+  await upgrade(scenario);
+  await intoNodes(scenario, released.program);
+  const pm = await toEtcd(scenario, etcd.address);
+  await scenario.must(pm, ...TO_NODES);
+  await scenario.end('pm-2');
+  await scenario.manages(scenario.managerAt(1), ['before', 'carried', 'etcd', 'restarted', 'last']);
+  await scenario.stopWriting();
+  assert.deepEqual(scenario.errors, []);
+  assert.match(await scenario.call(3, 'AUTH', 'reader', 'secret'), /OK/);
   const reader = await cluster.connect(2);
   context.after(() => reader.close());
-  for (const key of story.written)
+  for (const key of scenario.written)
     assert.deepEqual(await reader.call('GET', key), { kind: 'ok', reply: { kind: 'bulk', text: key } });
-  context.diagnostic(`${story.written.size} keys`);
+  context.diagnostic(`${scenario.written.size} keys`);
 });

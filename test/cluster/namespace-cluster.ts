@@ -30,8 +30,8 @@ export class NamespaceCluster {
     slots: number,
     settings: Readonly<Record<string, string>> = {},
   ): Promise<NamespaceCluster> {
-    const folder = await mkdtemp(join(tmpdir(), 'talus-namespaces-'));
-    const cluster = new NamespaceCluster(folder, slots, Namespaces.create(3));
+    const directory = await mkdtemp(join(tmpdir(), 'talus-namespaces-'));
+    const cluster = new NamespaceCluster(directory, slots, Namespaces.create(3));
     try {
       await cluster.launch(settings);
     } catch (error) {
@@ -42,7 +42,7 @@ export class NamespaceCluster {
   }
 
   private constructor(
-    private readonly folder: string,
+    private readonly directory: string,
     private readonly slots: number,
     readonly network: Namespaces,
   ) {
@@ -63,11 +63,11 @@ export class NamespaceCluster {
       if (pid !== undefined && !(await waitForExit(pid, STOP_MS_MAX))) signal(pid, 'SIGKILL');
     }
     this.network.remove();
-    await rm(this.folder, { recursive: true, force: true });
+    await rm(this.directory, { recursive: true, force: true });
   }
 
   private async launch(settings: Readonly<Record<string, string>>): Promise<void> {
-    const token = join(this.folder, 'cluster-token');
+    const token = join(this.directory, 'cluster-token');
     await writeFile(token, 'a token of the test\n'.replaceAll(' ', '-'), { mode: 0o600 });
     const pm = `${this.network.host}:${PM_PORT}`;
     await this.startProcess('pm', 'pm-1', [], {
@@ -98,7 +98,7 @@ export class NamespaceCluster {
     prefix: readonly string[],
     settings: Readonly<Record<string, string | number | boolean>>,
   ): Promise<void> {
-    const own = join(this.folder, name);
+    const own = join(this.directory, name);
     const file = join(own, `${kind}.yaml`);
     await mkdir(own, { recursive: true });
     const lines = Object.entries({ 'data-dir': own, ...settings }).map(
@@ -111,7 +111,7 @@ export class NamespaceCluster {
   }
 
   private lastWords(): string {
-    const log = join(this.folder, 'node-1', 'log');
+    const log = join(this.directory, 'node-1', 'log');
     return existsSync(log) ? readFileSync(log, 'utf8').slice(-1000) : 'node-1 wrote no log';
   }
 }

@@ -12,7 +12,7 @@ const CLIENTS_HOST = 254;
 const TABLE = 'talus_cut';
 
 /** Why there can be no such network here; undefined where there can. `isCut`: packets shall be dropped. */
-export function whyNoNamespaces(isCut = true): string | undefined {
+export function reasonNoNamespaces(isCut = true): string | undefined {
   if (process.getuid?.() !== 0) return 'not root';
   for (const program of ['ip', 'unshare', ...(isCut ? ['nft'] : [])]) {
     if (spawnSync('sh', ['-c', 'command -v "$0"', program]).status !== 0)

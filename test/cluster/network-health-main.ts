@@ -6,11 +6,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { RespClient } from '../../jepsen-style/resp-client.js';
-import { machineFiles } from '../../src/cli/config/node-directory.js';
+import { nodePaths } from '../../src/cli/config/node-directory.js';
 import { type AdminCluster, adminService } from '../../src/rpc/admin/admin-wire.js';
 import { GrpcClient } from '../../src/rpc/grpc/grpc-client.js';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
-import { securityOf } from '../../src/rpc/security/credentials.js';
+import { loadSecurityFromSettings } from '../../src/rpc/security/credentials.js';
 import { Namespaces } from './namespaces.js';
 import {
   assertTruthful,
@@ -134,9 +134,9 @@ function alertsFor({ nodes, manager }: Signals): readonly string[] {
 }
 
 async function askManager(nodeId: number, metrics: Metrics): Promise<Signals['manager']> {
-  const { own, authority, token } = machineFiles(join(directory, `${nodeId}`));
-  const keys = { tlsCertFile: own, tlsKeyFile: own, tlsCaFile: authority };
-  const security = securityOf({ ...keys, clusterToken: readFileSync(token, 'utf8').trim() });
+  const { nodePem, ca, token } = nodePaths(join(directory, `${nodeId}`));
+  const keys = { tlsCertFile: nodePem, tlsKeyFile: nodePem, tlsCaFile: ca };
+  const security = loadSecurityFromSettings({ ...keys, clusterToken: readFileSync(token, 'utf8').trim() });
   const client = new GrpcClient(adminService(), `${network.hostOf(nodeId)}:${PORTS.manager}`, security);
   try {
     const deadlineMs = Date.now() + 10_000;
@@ -206,8 +206,9 @@ async function assertNoFalseAlarmUnderLoad(): Promise<void> {
 }
 
 await startNode(1, 'init');
-const [ticket] = /\bt1_[\w-]+/.exec((await talus(1, 'ticket')).stdout)!;
-for (const nodeId of [2, 3]) await startNode(nodeId, 'join', `${network.hostOf(1)}:${PORTS.manager}`, ticket);
+const [joinToken] = /\bt1_[\w-]+/.exec((await talus(1, 'ticket')).stdout)!;
+for (const nodeId of [2, 3])
+  await startNode(nodeId, 'join', `${network.hostOf(1)}:${PORTS.manager}`, joinToken);
 if (prometheus !== undefined) startPrometheus(prometheus);
 let healthy = await untilTruthful([]);
 await assertNoFalseAlarmUnderLoad();

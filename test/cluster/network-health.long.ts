@@ -4,13 +4,13 @@
  */
 import { test } from 'node:test';
 import { runApart } from '../deploy/apart.js';
-import { condaProgram, whyNoConda } from './conda.js';
-import { whyNoNamespaces } from './namespaces.js';
+import { condaProgram, reasonNoConda } from './conda.js';
+import { reasonNoNamespaces } from './namespaces.js';
 
 test('health signals match every network failure and recovery', {
-  skip: whyNoNamespaces(),
+  skip: reasonNoNamespaces(),
 }, async (context) => {
-  const skip = whyNoConda();
+  const skip = reasonNoConda();
   if (skip !== undefined) await context.test('the alerts', { skip });
   const prometheus = skip === undefined ? [condaProgram('prometheus', 'prometheus')] : [];
   runApart(new URL('network-health-main.js', import.meta.url), ...prometheus);

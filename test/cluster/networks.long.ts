@@ -14,7 +14,7 @@ import { setTimeout } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { waitUntil } from '../../jepsen-style/processes.js';
 import type { AdminCluster } from '../../src/rpc/admin/admin-wire.js';
-import { Namespaces, whyNoNamespaces } from './namespaces.js';
+import { Namespaces, reasonNoNamespaces } from './namespaces.js';
 import { run } from './processes.js';
 import { TALUS } from './talus-cluster.js';
 
@@ -28,14 +28,14 @@ class Site {
     t.after(async () => {
       await site.kill();
       site.namespaces.remove();
-      await rm(site.folder, { recursive: true, force: true });
+      await rm(site.directory, { recursive: true, force: true });
     });
     return site;
   }
 
   private constructor(
     readonly namespaces: Namespaces,
-    readonly folder: string,
+    readonly directory: string,
   ) {}
 
   /** Replaces the machine's address; without one it has no network. */
@@ -93,7 +93,7 @@ class Site {
   }
 
   private environment(machine: number): Record<string, string> {
-    return { TALUS_DATA_DIR: join(this.folder, `${machine}`) };
+    return { TALUS_DATA_DIR: join(this.directory, `${machine}`) };
   }
 }
 
@@ -106,12 +106,12 @@ async function dnsServer(t: TestContext, address: string, isDead: () => boolean)
     const machine = /^.db(\d).test$/s.exec(query.toString('latin1', 12, questionEnd - 5))?.[1];
     const isA = machine !== undefined && query.readUInt16BE(questionEnd - 4) === 1;
     const header = [0x81, 0x80, 0, 1, 0, Number(isA), 0, 0, 0, 0];
-    const answer = isA ? [0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 0, 0, 4, 10, 77, 0, Number(machine)] : [];
+    const reply = isA ? [0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 0, 0, 4, 10, 77, 0, Number(machine)] : [];
     const parts = [
       query.subarray(0, 2),
       Buffer.from(header),
       query.subarray(12, questionEnd),
-      Buffer.from(answer),
+      Buffer.from(reply),
     ];
     socket.send(Buffer.concat(parts), from.port, from.address);
   });
@@ -129,7 +129,7 @@ async function laptop(t: TestContext): Promise<void> {
   for (const address of ['10.99.0.7', undefined]) {
     await site.kill();
     site.setAddress(1, address);
-    site.start(1, 'node', '--config', join(site.folder, '1', 'node.yaml'));
+    site.start(1, 'node', '--config', join(site.directory, '1', 'node.yaml'));
     await site.untilServing([address ?? '127.0.0.1']);
   }
 }
@@ -139,15 +139,15 @@ async function renumbering(t: TestContext): Promise<void> {
   const machines = [1, 2, 3];
   site.start(1, 'init', '--name', 'db1');
   await site.untilServing(['10.77.0.1']);
-  const ticket = (await site.talus(1, 'ticket')).trim().split(' ').at(-1)!;
+  const joinToken = (await site.talus(1, 'ticket')).trim().split(' ').at(-1)!;
   for (const machine of [2, 3])
-    site.start(machine, 'join', '10.77.0.1:9300', ticket, '--name', `db${machine}`);
+    site.start(machine, 'join', '10.77.0.1:9300', joinToken, '--name', `db${machine}`);
   await site.untilServing(machines.map((machine) => `10.77.0.${machine}`));
   await site.kill();
   for (const machine of machines) site.setAddress(machine, `10.88.0.${machine}`);
   site.start(1, 'init');
-  site.start(2, 'join', '10.88.0.1:9300', ticket);
-  site.start(3, 'join', '10.88.0.2:9300', ticket);
+  site.start(2, 'join', '10.88.0.1:9300', joinToken);
+  site.start(3, 'join', '10.88.0.2:9300', joinToken);
   await site.untilServing(machines.map((machine) => `10.88.0.${machine}`));
   assert.match(await site.talus(3, 'ticket'), /join 10\.88\.0\.3:9300 /);
 }
@@ -159,10 +159,10 @@ async function deadDnsServer(t: TestContext): Promise<void> {
   let areAllDead = false;
   await dnsServer(t, servers[0]!, () => true);
   await dnsServer(t, servers[1]!, () => areAllDead);
-  const resolvConf = join(site.folder, 'resolv.conf');
+  const resolvConf = join(site.directory, 'resolv.conf');
   await writeFile(resolvConf, servers.map((server) => `nameserver ${server}\n`).join(''));
   execFileSync('mount', ['--bind', resolvConf, '/etc/resolv.conf']);
-  const token = join(site.folder, 'token');
+  const token = join(site.directory, 'token');
   await writeFile(token, 'secret\n');
   const names = ['db1.test', 'db2.test', 'db3.test'];
   const start = (machine: number): void =>
@@ -204,7 +204,7 @@ const inside = process.argv[2];
 for (const [title, scenario] of SCENARIOS) {
   if (inside === scenario.name) test(title, scenario);
   if (inside !== undefined) continue;
-  test(title, { skip: whyNoNamespaces(false) ?? false }, () => {
+  test(title, { skip: reasonNoNamespaces(false) ?? false }, () => {
     const args = ['--net', '--mount', process.execPath, fileURLToPath(import.meta.url), scenario.name];
     const env = { ...process.env, NODE_TEST_CONTEXT: undefined };
     const { status, stdout, stderr } = spawnSync('unshare', args, { encoding: 'utf8', env });

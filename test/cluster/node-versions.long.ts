@@ -12,8 +12,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { freePorts } from '../../jepsen-style/ports.js';
 import { RespClient } from '../../jepsen-style/resp-client.js';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
-import { temporaryFolder } from '../pm/real.js';
-import { condaProgram, whyNoConda } from './conda.js';
+import { temporaryDirectory } from '../pm/real.js';
+import { condaProgram, reasonNoConda } from './conda.js';
 import { run } from './processes.js';
 
 const TALUS = join(packageRoot(), 'bin', 'talus.js');
@@ -40,7 +40,7 @@ async function startNode(context: TestContext, node: string, name: string, words
   const ports = ['--port', `${port}`, '--manager-port', `${port + 300}`];
   let stop = async (): Promise<unknown> => undefined;
   context.after(() => stop());
-  const environment = { ...PATIENT, TALUS_DATA_DIR: await temporaryFolder(context) };
+  const environment = { ...PATIENT, TALUS_DATA_DIR: await temporaryDirectory(context) };
   const child = spawn(node, [TALUS, ...words, ...options, ...ports], {
     env: { ...process.env, ...environment },
   });
@@ -60,12 +60,12 @@ async function startNode(context: TestContext, node: string, name: string, words
 }
 
 for (const [name, spec] of Object.entries(VERSIONS))
-  test(`three nodes form a cluster on the ${name} Node.js`, { skip: whyNoConda() }, async (context) => {
+  test(`three nodes form a cluster on the ${name} Node.js`, { skip: reasonNoConda() }, async (context) => {
     const node = condaProgram(spec, 'node');
     context.diagnostic((await run(node, ['--version'])).stdout.trim());
     const first = await startNode(context, node, 'db1', ['init']);
-    const [ticket] = /\bt1_[\w-]+/.exec((await first.talus('ticket')).stdout)!;
-    const joining = ['join', `127.0.0.1:${first.port + 300}`, ticket];
+    const [joinToken] = /\bt1_[\w-]+/.exec((await first.talus('ticket')).stdout)!;
+    const joining = ['join', `127.0.0.1:${first.port + 300}`, joinToken];
     await startNode(context, node, 'db2', joining);
     const third = await startNode(context, node, 'db3', joining);
     let doctor = { code: 1, stdout: '' };
@@ -91,7 +91,9 @@ for (const [name, spec] of Object.entries(VERSIONS))
     assert.match(await metrics.text(), /^talus_peers_unreachable 0$/m);
   });
 
-test('an older Node.js gets a message that names the required version', { skip: whyNoConda() }, async () => {
+test('an older Node.js gets a message that names the required version', {
+  skip: reasonNoConda(),
+}, async () => {
   const { code, stderr } = await run(condaProgram('nodejs=18', 'node'), [TALUS, 'status']);
   assert.equal(code, 1);
   assert.ok(

@@ -4,17 +4,20 @@ import { join } from 'node:path';
 import { packageRoot } from '../../jepsen-style/processes.js';
 import { TALUS } from './talus-cluster.js';
 
-export async function writePackage(folder: string): Promise<string> {
+export async function writePackage(directory: string): Promise<string> {
   const own = JSON.parse(await readFile(join(packageRoot(), 'package.json'), 'utf8')) as {
     scripts: { start: string };
   };
   const scripts = {
     start: own.scripts.start.replace('node bin/prepare.js', 'true').replace('bin/talus.js', TALUS),
   };
-  await writeFile(join(folder, 'package.json'), JSON.stringify({ name: 'shop', version: '1.0.0', scripts }));
-  const commands = join(folder, 'node_modules', '.bin');
+  await writeFile(
+    join(directory, 'package.json'),
+    JSON.stringify({ name: 'shop', version: '1.0.0', scripts }),
+  );
+  const commands = join(directory, 'node_modules', '.bin');
   await mkdir(commands, { recursive: true });
   await symlink(TALUS, join(commands, 'talus'));
   await symlink(join(packageRoot(), 'node_modules', '.bin', 'buf'), join(commands, 'buf'));
-  return folder;
+  return directory;
 }

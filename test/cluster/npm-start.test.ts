@@ -9,8 +9,8 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { freePorts } from '../../jepsen-style/ports.js';
-import { isManagerCarried } from '../../src/cli/config/start-directory.js';
-import { eventually, temporaryFolder } from '../pm/real.js';
+import { usesBuiltInPm } from '../../src/cli/config/start-directory.js';
+import { eventually, temporaryDirectory } from '../pm/real.js';
 import { writePackage } from './npm-package.js';
 import { processesNaming } from './processes.js';
 
@@ -18,8 +18,8 @@ import { processesNaming } from './processes.js';
 async function started(
   context: TestContext,
   command: string,
-): Promise<{ npm: ChildProcess; folder: string }> {
-  const folder = await writePackage(await temporaryFolder(context));
+): Promise<{ npm: ChildProcess; directory: string }> {
+  const directory = await writePackage(await temporaryDirectory(context));
   const port = await freePorts([0, 100, 200, 400, 600, 601]);
   const options = [
     '--nodes',
@@ -29,12 +29,12 @@ async function started(
     '--pm-port',
     port + 600,
     '--data-dir',
-    join(folder, 'data'),
+    join(directory, 'data'),
   ];
   const [program = '', ...words] = [...command.split(' '), ...options.map(String)];
-  const npm = spawn(program, words, { cwd: folder, stdio: ['ignore', 'pipe', 'inherit'] });
+  const npm = spawn(program, words, { cwd: directory, stdio: ['ignore', 'pipe', 'inherit'] });
   context.after(() => {
-    for (const pid of processesNaming(folder)) process.kill(pid, 'SIGKILL');
+    for (const pid of processesNaming(directory)) process.kill(pid, 'SIGKILL');
   });
   let said = '';
   for await (const chunk of npm.stdout) {
@@ -42,7 +42,7 @@ async function started(
     if (/: ready$/m.test(said)) break;
   }
   assert.match(said, /: ready$/m);
-  return { npm, folder };
+  return { npm, directory };
 }
 
 for (const [signal, command, hasPm] of [
@@ -51,27 +51,26 @@ for (const [signal, command, hasPm] of [
   ['SIGTERM', 'npx --no-install talus start', true],
 ] as const)
   test(`${command} runs ${hasPm ? 'a' : 'no'} PM process, and ${signal} stops the cluster`, async (context) => {
-    const { npm, folder } = await started(context, command);
-    const data = join(folder, 'data');
+    const { npm, directory } = await started(context, command);
+    const data = join(directory, 'data');
     assert.equal(existsSync(join(data, 'pm-1', 'pid')), hasPm);
     assert.equal(processesNaming(join(data, 'pm-1')).length, hasPm ? 1 : 0);
     assert.equal(processesNaming(join(data, 'node-1')).length, 1);
     npm.kill(signal);
-    await eventually('all processes have ended', () => processesNaming(folder).length === 0);
+    await eventually('all processes have ended', () => processesNaming(directory).length === 0);
     for (const manager of [true, false])
-      assert.equal(isManagerCarried(data, { manager }), !hasPm, 'the next start keeps the way');
-    if (!hasPm)
-      assert.throws(() => isManagerCarried(data, { manager: true, metadata: 'embedded' }), /carry PM/);
+      assert.equal(usesBuiltInPm(data, { manager }), !hasPm, 'the next start keeps the way');
+    if (!hasPm) assert.throws(() => usesBuiltInPm(data, { manager: true, metadata: 'embedded' }), /carry PM/);
   });
 
 test('npm start ends its nodes when its terminal closes', async (context) => {
-  const folder = await writePackage(await temporaryFolder(context));
+  const directory = await writePackage(await temporaryDirectory(context));
   const port = await freePorts([0, 100, 200, 400, 600, 601]);
-  const command = `npm start -- --nodes 1 --port ${port} --pm-port ${port + 600} --data-dir ${join(folder, 'data')}`;
+  const command = `npm start -- --nodes 1 --port ${port} --pm-port ${port + 600} --data-dir ${join(directory, 'data')}`;
   // `script` owns the terminal, so killing it hangs the terminal up.
-  const terminal = spawn('script', ['--quiet', '--command', command, '/dev/null'], { cwd: folder });
+  const terminal = spawn('script', ['--quiet', '--command', command, '/dev/null'], { cwd: directory });
   context.after(() => {
-    for (const pid of processesNaming(folder)) process.kill(pid, 'SIGKILL');
+    for (const pid of processesNaming(directory)) process.kill(pid, 'SIGKILL');
   });
   let output = '';
   terminal.stdout.on('data', (chunk) => {
@@ -79,17 +78,17 @@ test('npm start ends its nodes when its terminal closes', async (context) => {
   });
   await eventually('the cluster is ready', () => /: ready/.test(output));
   terminal.kill('SIGKILL');
-  await eventually('all processes have ended', () => processesNaming(folder).length === 0);
+  await eventually('all processes have ended', () => processesNaming(directory).length === 0);
 });
 
 test('a folder keeps its way after a start that was cut short, and when its PM has lost its own', async (context) => {
-  const folderWith = async (file: string, text: string): Promise<string> => {
-    const folder = await temporaryFolder(context);
-    await mkdir(join(folder, 'node-2'));
-    await writeFile(join(folder, 'node-2', file), text);
-    return folder;
+  const directoryWith = async (file: string, text: string): Promise<string> => {
+    const directory = await temporaryDirectory(context);
+    await mkdir(join(directory, 'node-2'));
+    await writeFile(join(directory, 'node-2', file), text);
+    return directory;
   };
-  const cutShort = await folderWith('node.yaml', 'bootstrap: true\npm: [127.0.0.1:9300]\n');
-  assert.equal(isManagerCarried(cutShort, { manager: false }), true);
-  assert.equal(isManagerCarried(await folderWith('identity.json', '{}'), { manager: true }), false);
+  const cutShort = await directoryWith('node.yaml', 'bootstrap: true\npm: [127.0.0.1:9300]\n');
+  assert.equal(usesBuiltInPm(cutShort, { manager: false }), true);
+  assert.equal(usesBuiltInPm(await directoryWith('identity.json', '{}'), { manager: true }), false);
 });

@@ -4,11 +4,11 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { whyNoDisks } from '../../jepsen-style/disks.js';
+import { reasonNoDisks } from '../../jepsen-style/disks.js';
 import { faultRun } from './fault-run.js';
 
 test('three power cuts take nothing that was acknowledged', {
-  skip: whyNoDisks() ?? false,
+  skip: reasonNoDisks() ?? false,
 }, async (context) => {
   const options = ['--nemesis', 'power', '--seed', '1', '--workload', 'set-counter'];
   const said = await faultRun(context, 18, ...options);

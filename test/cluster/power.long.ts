@@ -1,10 +1,10 @@
 /** Twenty power cuts, of one node, a majority and all in turn: nothing acknowledged is lost, and replicas stay alike. Needs root. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { whyNoDisks } from '../../jepsen-style/disks.js';
+import { reasonNoDisks } from '../../jepsen-style/disks.js';
 import { faultRun } from './fault-run.js';
 
-const skip = whyNoDisks() ?? false;
+const skip = reasonNoDisks() ?? false;
 
 for (const workload of ['set-counter', 'register']) {
   test(`twenty power cuts under ${workload}`, { skip, timeout: 1_200_000 }, async (context) => {

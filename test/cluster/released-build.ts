@@ -28,20 +28,20 @@ export function buildReleased(commit: string = FIRST_RELEASE): ReleasedBuild | u
   } catch {
     return undefined;
   }
-  const folder = mkdtempSync(join(tmpdir(), 'talus-released-'));
-  execFileSync('tar', ['x', '-C', folder], { input: archive });
+  const directory = mkdtempSync(join(tmpdir(), 'talus-released-'));
+  execFileSync('tar', ['x', '-C', directory], { input: archive });
   // What it is built with and runs on has only grown since.
   const packages = join(root, 'node_modules');
   if (!existsSync(packages)) throw new Error(`${packages} is missing`);
-  symlinkSync(packages, join(folder, 'node_modules'));
+  symlinkSync(packages, join(directory, 'node_modules'));
   execFileSync(process.execPath, [
     join(packages, 'typescript', 'bin', 'tsc'),
     '-p',
-    join(folder, 'tsconfig.json'),
+    join(directory, 'tsconfig.json'),
     '--noCheck',
   ]);
   return {
-    program: join(folder, 'bin', 'talus.js'),
-    remove: () => rmSync(folder, { recursive: true, force: true }),
+    program: join(directory, 'bin', 'talus.js'),
+    remove: () => rmSync(directory, { recursive: true, force: true }),
   };
 }

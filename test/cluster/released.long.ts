@@ -23,27 +23,27 @@ const archives = existsSync(RELEASED)
       .flatMap(({ name }) => archivesIn(join(RELEASED, name)))
   : [];
 
-function archivesIn(folder: string): readonly { readonly folder: string; readonly archive: string }[] {
-  return readdirSync(folder)
+function archivesIn(directory: string): readonly { readonly directory: string; readonly archive: string }[] {
+  return readdirSync(directory)
     .filter((name) => ARCHIVE.test(name))
-    .map((archive) => ({ folder, archive }));
+    .map((archive) => ({ directory, archive }));
 }
 
 test('released folders are there', { skip: archives.length === 0 && `none in ${RELEASED}` }, () => {});
 
-for (const { folder, archive } of archives) {
-  test(`${join(folder, archive).slice(RELEASED.length + 1)} opens whole`, async (t) => {
+for (const { directory, archive } of archives) {
+  test(`${join(directory, archive).slice(RELEASED.length + 1)} opens whole`, async (t) => {
     const home = await mkdtemp(join(tmpdir(), 'talus-released-'));
     t.after(() => rm(home, { recursive: true, force: true }));
-    const unpacked = await run('tar', ['-xzf', join(folder, archive), '-C', home]);
+    const unpacked = await run('tar', ['-xzf', join(directory, archive), '-C', home]);
     assert.equal(unpacked.code, 0, unpacked.stderr);
-    const cluster = await TalusCluster.start({ folder: home });
+    const cluster = await TalusCluster.start({ directory: home });
     t.after(() => cluster.stop());
     const program = [
-      join(folder, 'read-back.mjs'),
+      join(directory, 'read-back.mjs'),
       `${cluster.port}`,
       'check',
-      join(folder, 'expected.json'),
+      join(directory, 'expected.json'),
     ];
     const readsAsStored = async (): Promise<void> => {
       const { code, stdout, stderr } = await run(process.execPath, program);

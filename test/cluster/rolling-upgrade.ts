@@ -9,7 +9,7 @@ export const WAIT_MS = 60_000;
 /** Writes to collections and counters through one node, and knows what was acknowledged. */
 export class Writer {
   readonly members = new Set<string>();
-  readonly refused: string[] = [];
+  readonly rejected: string[] = [];
   private stopped = false;
   private readonly ended: Promise<void>;
 
@@ -32,7 +32,7 @@ export class Writer {
         const member = `${this.node}:${at++}`;
         const outcome = await client.call('SADD', `seen:${at % 7}`, member);
         if (outcome.kind === 'ok') this.members.add(member);
-        if (outcome.kind === 'fail' && outcome.error.startsWith('ERR')) this.refused.push(outcome.error);
+        if (outcome.kind === 'fail' && outcome.error.startsWith('ERR')) this.rejected.push(outcome.error);
         if (outcome.kind === 'unknown') break;
       }
       client?.close();
@@ -64,7 +64,7 @@ export async function assertNothingLost(writers: readonly Writer[], client: Resp
   }
   client.close();
   for (const writer of writers) {
-    assert.deepEqual(writer.refused, []);
+    assert.deepEqual(writer.rejected, []);
     assert.ok(writer.members.size > 100, 'little was written');
     assert.deepEqual(
       [...writer.members].filter((member) => !found.has(member)),

@@ -83,16 +83,16 @@ const ask = async (client: RespClient, ...words: readonly string[]): Promise<str
 
 /** Asks until the answer is as expected: topology reaches the nodes a moment after PM has answered. */
 async function becomes(expected: RegExp, question: () => Promise<string>): Promise<void> {
-  let answer = '';
+  let reply = '';
   const isSo = async (): Promise<boolean> => {
-    answer = await question();
-    return expected.test(answer);
+    reply = await question();
+    return expected.test(reply);
   };
-  assert.ok(await waitUntil(isSo, 30_000), `${answer} does not become ${expected}`);
+  assert.ok(await waitUntil(isSo, 30_000), `${reply} does not become ${expected}`);
 }
 
 async function passwordFile(name: string, password: string): Promise<string> {
-  const file = join(cluster.folder, name);
+  const file = join(cluster.directory, name);
   await writeFile(file, `${password}\n`, { mode: 0o600 });
   return file;
 }
@@ -272,8 +272,8 @@ test('a dropped table is gone, and a new one of its name is empty', async () => 
     ['default', 'drafts'],
   );
   await becomes(/^\(error\) /, () => ask(client, 'GET', 'who'));
-  const answer = await ask(client, 'GET', 'who');
-  assert.equal(answer, '(error) ERR the table of this connection was dropped: SELECT another');
+  const reply = await ask(client, 'GET', 'who');
+  assert.equal(reply, '(error) ERR the table of this connection was dropped: SELECT another');
   // 16 of default and that of drafts, which has one replica.
   const isCleared = async (): Promise<boolean> =>
     (await Promise.all([1, 2, 3].map((node) => cluster.metric(node, 'talus_replicas')))).reduce(

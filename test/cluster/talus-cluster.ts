@@ -22,7 +22,7 @@ export interface ClusterOptions {
   readonly environment?: Readonly<Record<string, string>>;
   readonly readyMsMax?: number;
   /** One that the caller made, and keeps: what an earlier cluster left in it goes on. */
-  readonly folder?: string;
+  readonly directory?: string;
   /** `bin/talus.js` of another build. */
   readonly program?: string;
 }
@@ -69,12 +69,12 @@ export class TalusCluster {
     const nodes = options.nodes ?? 3;
     const offsets = [0, 100, 200, 400].flatMap((base) => Array.from({ length: nodes }, (_, i) => base + i));
     const port = await freePorts([...offsets, 600, 601]);
-    const folder = options.folder ?? (await mkdtemp(join(tmpdir(), 'talus-cluster-')));
-    return new TalusCluster(folder, port, nodes, options);
+    const directory = options.directory ?? (await mkdtemp(join(tmpdir(), 'talus-cluster-')));
+    return new TalusCluster(directory, port, nodes, options);
   }
 
   private constructor(
-    readonly folder: string,
+    readonly directory: string,
     /** RESP port of node 1. */
     readonly port: number,
     readonly nodes: number,
@@ -86,7 +86,7 @@ export class TalusCluster {
   }
 
   get dataDir(): string {
-    return join(this.folder, 'data');
+    return join(this.directory, 'data');
   }
 
   get pmPort(): number {
@@ -186,7 +186,7 @@ export class TalusCluster {
 
   /** Every process that names this cluster's folder in its command line, the launcher too. A folder that was given is named by who gave it as well. */
   processes(): readonly number[] {
-    return processesNaming(this.options.folder === undefined ? this.folder : this.dataDir);
+    return processesNaming(this.options.directory === undefined ? this.directory : this.dataDir);
   }
 
   /** A number that a node tells of itself on /metrics. */
@@ -214,7 +214,7 @@ export class TalusCluster {
   /** Stops everything and removes the folder, if it made it; rejects when something had to be killed. */
   async stop(): Promise<void> {
     const killed = await this.halt();
-    if (this.options.folder === undefined) await rm(this.folder, { recursive: true, force: true });
+    if (this.options.directory === undefined) await rm(this.directory, { recursive: true, force: true });
     if (killed.length > 0)
       throw new Error(`had to be killed: ${killed.join(', ')}; the launcher said: ${this.output}`);
   }

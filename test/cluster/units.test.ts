@@ -43,12 +43,12 @@ function shown(outcome: Outcome): string {
 }
 
 async function transaction(on: RespClient, ...lines: readonly string[]): Promise<string> {
-  const answers = await Promise.all(['MULTI', ...lines, 'EXEC'].map((line) => say(line, on)));
-  return answers.at(-1)!;
+  const replies = await Promise.all(['MULTI', ...lines, 'EXEC'].map((line) => say(line, on)));
+  return replies.at(-1)!;
 }
 
 test('commands with keys in several slots do what they do in one', async () => {
-  const steps: readonly (readonly [line: string, answer: string])[] = [
+  const steps: readonly (readonly [line: string, reply: string])[] = [
     ['MSETNX a 1 b 2 c 3', '1'],
     ['MSETNX c 4 d 5', '0'],
     ['EXISTS d', '0'],
@@ -65,7 +65,7 @@ test('commands with keys in several slots do what they do in one', async () => {
     ['SUNIONSTORE l1 a s1', 'WRONGTYPE Operation against a key holding the wrong kind of value'],
     ['DBSIZE', '8'],
   ];
-  for (const [line, answer] of steps) assert.equal(await say(line), answer, line);
+  for (const [line, reply] of steps) assert.equal(await say(line), reply, line);
 });
 
 test('a large value moves to another slot whole, and leaves nothing behind', async () => {
@@ -85,7 +85,7 @@ test('a key moves to another database, or is copied there, whole or not at all',
   await client.call('SADD', 'big', ...members);
   await say('SELECT 3', other);
   const waiting = say('BLPOP queue 20', other);
-  const steps: readonly (readonly [line: string, answer: string])[] = [
+  const steps: readonly (readonly [line: string, reply: string])[] = [
     ['SET text one PX 1000000', 'OK'],
     ['MOVE text 3', '1'],
     ['MOVE text 3', '0'],
@@ -100,7 +100,7 @@ test('a key moves to another database, or is copied there, whole or not at all',
     ['RPUSH queue job', '1'],
     ['MOVE queue 3', '1'],
   ];
-  for (const [line, answer] of steps) assert.equal(await say(line), answer, line);
+  for (const [line, reply] of steps) assert.equal(await say(line), reply, line);
   assert.equal(await waiting, '[queue job]');
   assert.equal(await say('SCARD big', other), '3000');
   assert.equal(await say('GET text', other), 'one');
@@ -159,21 +159,21 @@ test('a transaction over slots is refused when a watched key was changed, in wha
   assert.equal(await transaction(client, 'SET a 20', 'SET c 20'), '-');
   assert.equal(await say('GET a'), '10');
   // What a connection sends behind a unit sees it.
-  const answers = await Promise.all(
+  const replies = await Promise.all(
     ['MSETNX f 1 g 1 h 1', 'GET h', 'SUNIONSTORE s9 s1 s2', 'SCARD s9'].map((line) => say(line)),
   );
-  assert.deepEqual(answers, ['1', '1', '4', '4']);
+  assert.deepEqual(replies, ['1', '1', '4', '4']);
   other.close();
 });
 
 test('a transaction of thousands of commands is done whole, and a script finds and removes what it made', async () => {
   const keys = Array.from({ length: 5000 }, (_, i) => `bulk:${i}`);
-  const answers = await Promise.all([
+  const replies = await Promise.all([
     client.call('MULTI'),
     ...keys.map((key) => client.call('SET', key, 'v')),
     client.call('EXEC'),
   ]);
-  const exec = answers.at(-1)!;
+  const exec = replies.at(-1)!;
   assert.ok(exec.kind === 'ok' && exec.reply.kind === 'array' && exec.reply.items.length === keys.length);
   const reset = `local keys = redis.call('KEYS', ARGV[1]) return redis.call('DEL', unpack(keys))`;
   assert.equal(shown(await client.call('EVAL', reset, '0', 'bulk:*')), '5000');
@@ -203,8 +203,8 @@ test('money that moves between slots is neither lost nor made, while a node is k
   assert.ok(moved > 0, 'nothing was moved');
   assert.deepEqual([...sums], [ACCOUNTS * FORTUNE]);
   await within('no key stays locked', async () => {
-    const answers = await Promise.all(accounts.map((account) => say(`INCRBY ${account} 0`)));
-    return answers.reduce((sum, answer) => sum + Number(answer), 0) === ACCOUNTS * FORTUNE;
+    const replies = await Promise.all(accounts.map((account) => say(`INCRBY ${account} 0`)));
+    return replies.reduce((sum, reply) => sum + Number(reply), 0) === ACCOUNTS * FORTUNE;
   });
 });
 

@@ -10,7 +10,7 @@ import { buildReleased } from './released-build.js';
 import { assertNothingLost, replace, WAIT_MS, Writer } from './rolling-upgrade.js';
 import { TALUS, TalusCluster } from './talus-cluster.js';
 
-async function answers(client: RespClient, ...words: string[]): Promise<string> {
+async function replies(client: RespClient, ...words: string[]): Promise<string> {
   const outcome = await client.call(...words);
   return outcome.kind === 'ok' ? 'ok' : outcome.error;
 }
@@ -35,12 +35,12 @@ test('a cluster is upgraded node by node under load, and one node goes back and 
   }
   const client = await cluster.connect(1);
   assert.match(
-    await answers(client, 'SINTERSTORE', '{seen:1}copy', 'seen:1'),
+    await replies(client, 'SINTERSTORE', '{seen:1}copy', 'seen:1'),
     /needs all nodes to be upgraded/,
   );
   await replace(cluster, 'node-3', TALUS);
   await waitUntil(
-    async () => (await answers(client, 'SINTERSTORE', '{seen:1}copy', 'seen:1')) === 'ok',
+    async () => (await replies(client, 'SINTERSTORE', '{seen:1}copy', 'seen:1')) === 'ok',
     WAIT_MS,
   );
   await assertNothingLost(writers, client);

@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { signal, waitUntil } from '../../jepsen-style/processes.js';
 import { readStoredStates } from '../../src/slot/checkpoint/stored-states.js';
-import { placeOf, recordKey } from '../../src/slot/model/key-encoding.js';
+import { keyHashesOf, recordKey } from '../../src/slot/model/key-encoding.js';
 import { encodeRecord } from '../../src/slot/state/record-codec.js';
-import { sealedRows } from '../../src/storage/engine/checksum-engine.js';
+import { withChecksums } from '../../src/storage/engine/checksum-engine.js';
 import { openLevelEngine } from '../../src/storage/engine/level-engine.js';
 import { KeyWriters } from './key-writers.js';
 import { type Outcome, run } from './processes.js';
@@ -72,9 +72,9 @@ async function corrupt(node: number): Promise<void> {
   const pid = cluster.pidOf(name);
   signal(pid, 'SIGTERM');
   await until('the stop', async () => !cluster.processes().includes(pid));
-  const engine = sealedRows(await openLevelEngine(join(cluster.dataDir, name, 'engine')));
+  const engine = withChecksums(await openLevelEngine(join(cluster.dataDir, name, 'engine')));
   const [stored] = (await readStoredStates(engine)).byReplica.values();
-  const key = recordKey(stored!.stateId, placeOf(Buffer.from(VICTIM)), Buffer.from(VICTIM));
+  const key = recordKey(stored!.stateId, keyHashesOf(Buffer.from(VICTIM)), Buffer.from(VICTIM));
   assert.deepEqual(await engine.get(key), encodeRecord(RIGHT));
   await engine.write([{ kind: 'put', key, value: encodeRecord('wrong') }], { sync: true });
   await engine.close();
@@ -93,7 +93,7 @@ async function withWriters(work: () => Promise<void>): Promise<void> {
   } finally {
     await writers.stop();
   }
-  assert.deepEqual([...writers.refusals], []);
+  assert.deepEqual([...writers.rejections], []);
   await writers.assertAllThere(cluster.addresses[0]!);
 }
 

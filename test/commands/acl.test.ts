@@ -3,24 +3,31 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
 import { Permissions } from '../../src/commands/acl/permissions.js';
-import { commandsText } from '../../src/commands/acl/selector.js';
-import { changedUser, infoOf, NEW_USER, rulesText, type User, userOf } from '../../src/commands/acl/user.js';
-import { catalogue } from '../../src/commands/core/command-table.js';
+import { formatCommandRules } from '../../src/commands/acl/selector.js';
+import {
+  applyUserRules,
+  formatUserRules,
+  NEW_USER,
+  parseUser,
+  serializeUser,
+  type User,
+} from '../../src/commands/acl/user.js';
+import { commandRegistry } from '../../src/commands/core/command-table.js';
 import { words } from './harness.js';
 
 const tools = {
-  catalogue,
+  registry: commandRegistry,
   sha256: (bytes: Buffer) => createHash('sha256').update(bytes).digest('hex'),
 };
-const changed = (user: User, rules: string) => changedUser(user, words(rules), tools);
+const changed = (user: User, rules: string) => applyUserRules(user, words(rules), tools);
 const userWith = (rules: string) => changed(NEW_USER, rules);
 
 /** What the user hears to the command; empty: it may. */
 function hears(rules: string, line: string): string {
   const argv = words(line);
   return (
-    new Permissions('al', userWith(rules), catalogue).denialOf({ row: catalogue.find(argv)!, argv })?.text ??
-    ''
+    new Permissions('al', userWith(rules), commandRegistry).check({ spec: commandRegistry.find(argv)!, argv })
+      ?.text ?? ''
   );
 }
 
@@ -57,7 +64,7 @@ test('rules may name what newer Redis has and this server lacks; they are kept, 
     '+@all -@search',
     '+@all -cluster|migration',
   ]) {
-    assert.equal(commandsText(userWith(rules).root), rules);
+    assert.equal(formatCommandRules(userWith(rules).root), rules);
     assert.equal(hears(`~* ${rules}`, 'get a'), '');
   }
   assert.throws(() => userWith('+@all -shutdwn'), /Unknown command or category name/);
@@ -107,18 +114,18 @@ test('rules are kept as they were given, each once, the newest last, and read ba
   let user = NEW_USER;
   for (const [rules, shown] of steps) {
     user = changed(user, rules);
-    assert.equal(commandsText(user.root), shown);
+    assert.equal(formatCommandRules(user.root), shown);
   }
   const whole =
     'on >pw skip-sanitize-payload ~a* %R~b %W~b %W~c &ch +@all -get (~z +get) (allkeys &* +@all) db=0,orders';
-  const info = infoOf('al', userWith(whole));
+  const info = serializeUser('al', userWith(whole));
   assert.equal(
     info.rules.replace(/#[0-9a-f]{64}/, '#'),
     'on skip-sanitize-payload # ~a* ~b %W~c resetchannels &ch +@all -get (~z resetchannels -@all +get) (~* &* +@all)',
   );
-  assert.deepEqual(userOf(info), userWith(whole));
+  assert.deepEqual(parseUser(info), userWith(whole));
   assert.deepEqual(info.tables, ['0', 'orders']);
-  assert.equal(rulesText(changed(userOf(info), 'reset')), rulesText(NEW_USER));
+  assert.equal(formatUserRules(changed(parseUser(info), 'reset')), formatUserRules(NEW_USER));
 });
 
 test('one wrong rule changes nothing, and is named; a password is not', () => {
@@ -140,5 +147,5 @@ test('one wrong rule changes nothing, and is named; a password is not', () => {
   for (const [rules, said] of wrong) assert.throws(() => userWith(rules), said, rules);
   assert.deepEqual(userWith(`>pw #${hash}`).passwords, [hash]);
   assert.deepEqual(userWith(`>pw >other !${hash}`).passwords.length, 1);
-  assert.equal(userWith('>pw nopass').needsNone, true);
+  assert.equal(userWith('>pw nopass').isNoPass, true);
 });

@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict';
 import { before, test } from 'node:test';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
-import { findRow, isRead } from '../../src/commands/core/command-table.js';
+import { isRead, lookupCommand } from '../../src/commands/core/command-table.js';
 import { seededRandom } from '../../src/runtime/random.js';
 import { stateMachine } from '../../src/scripting/state-machine.js';
 import type { StateMachine } from '../../src/slot/model/state-machine.js';
@@ -27,13 +27,13 @@ const LIMITS: BodyLimits = {
   chunkBytes: 5,
 };
 /** They answer in the order of the whole slot, of which the fake has one of its own, or with what only the slot itself knows. */
-const OWN_ANSWERS = new Set(['keys', 'scan', 'randomkey', 'watch']);
+const OWN_REPLIES = new Set(['keys', 'scan', 'randomkey', 'watch']);
 
 const context = (): WriteContext => ({
   nowMs: NOW_MS,
   random: seededRandom(7, 7),
   index: 42,
-  rules: FEATURE_LEVEL,
+  featureLevel: FEATURE_LEVEL,
 });
 
 /** Answers with what the command's keys hold after it; then takes all back, so that the next one finds what was prepared. */
@@ -66,8 +66,10 @@ const home = new Home(seededRandom(3), LIMITS, {
 });
 
 async function apply(argv: Argv, timeMs: number): Promise<string> {
-  const groups = [{ kind: 'lone' as const, commands: [argv] }];
-  const [[reply]] = (await home.append({ rules: 2, timeMs, seedHigh: 1, seedLow: 1, groups })) as [[string]];
+  const bodies = [{ kind: 'lone' as const, commands: [argv] }];
+  const [[reply]] = (await home.append({ featureLevel: 2, timeMs, seedHigh: 1, seedLow: 1, bodies })) as [
+    [string],
+  ];
   return reply;
 }
 
@@ -80,12 +82,12 @@ before(async () => {
   isTrial = true;
   // What is dead goes with this one.
   await apply(words('type a'), NOW_MS);
-  await home.bag.until(home.checkpointer.round());
+  await home.bag.until(home.checkpointer.runRound());
 });
 
-async function answer(line: string, isCold: boolean): Promise<string> {
+async function reply(line: string, isCold: boolean): Promise<string> {
   const argv = words(line);
-  const row = findRow(argv);
+  const row = lookupCommand(argv);
   if (isCold) home.state.evict(0);
   return row !== undefined && isRead(row) ? home.readArgv(argv, NOW_MS) : apply(argv, NOW_MS);
 }
@@ -95,10 +97,10 @@ for (const [name, lines] of Object.entries(SCENARIOS)) {
     const faults = home.faults;
     for (const line of lines) {
       const argv = words(line);
-      const row = findRow(argv);
-      const cold = await answer(line, true);
-      const expected = OWN_ANSWERS.has(name)
-        ? await answer(line, false)
+      const row = lookupCommand(argv);
+      const cold = await reply(line, true);
+      const expected = OWN_REPLIES.has(name)
+        ? await reply(line, false)
         : row !== undefined && isRead(row)
           ? trial.read(whole.begin(), argv, context())
           : trial.apply(whole.begin(), argv, context()).reply;

@@ -29,20 +29,20 @@ export class Cold {
   }
 
   async run(argv: Argv): Promise<string> {
-    const groups = [{ kind: 'lone' as const, commands: [argv] }];
+    const bodies = [{ kind: 'lone' as const, commands: [argv] }];
     const [[reply]] = (await this.home.append({
-      rules: FEATURE_LEVEL,
+      featureLevel: FEATURE_LEVEL,
       timeMs: NOW_MS,
       seedHigh: 1,
       seedLow: 1,
-      groups,
+      bodies,
     })) as [[string]];
     return reply;
   }
 
   /** All is written and nothing is in memory. */
   async cool(): Promise<void> {
-    await this.home.bag.until(this.home.checkpointer.round());
+    await this.home.bag.until(this.home.checkpointer.runRound());
     this.home.state.evict(0);
   }
 }

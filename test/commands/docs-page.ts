@@ -4,10 +4,10 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import type { CommandRow } from '../../src/commands/core/command-spec.js';
+import type { CommandSpec } from '../../src/commands/core/command-spec.js';
 import { commandTable } from '../../src/commands/core/command-table.js';
 
-const GROUPS: readonly (readonly [CommandRow['group'], string])[] = [
+const GROUPS: readonly (readonly [CommandSpec['group'], string])[] = [
   ['string', 'Strings'],
   ['bitmap', 'Bitmaps'],
   ['hash', 'Hashes'],
@@ -158,7 +158,7 @@ export function renderPage(): string {
   return [HEAD, DIFFERENCES, '\n', LIST_HEAD, groups.join('\n')].join('');
 }
 
-function groupLine(group: CommandRow['group'], title: string): string {
+function groupLine(group: CommandSpec['group'], title: string): string {
   const rows = commandTable
     .filter((row) => row.group === group)
     .flatMap((row) =>
@@ -167,13 +167,13 @@ function groupLine(group: CommandRow['group'], title: string): string {
   return rows.length === 0 ? '' : `**${title}**: ${rows.map(nameOf).join(', ')}\n`;
 }
 
-function nameOf(row: CommandRow): string {
+function nameOf(row: CommandSpec): string {
   const name = `\`${row.name.replace('|', ' ').toUpperCase()}\``;
   const way = wayOver(row);
   return way === undefined ? name : `${name} (${way})`;
 }
 
-function wayOver({ policy, group }: CommandRow): string | undefined {
+function wayOver({ policy, group }: CommandSpec): string | undefined {
   switch (policy?.request) {
     case 'multi_shard':
       return 'parts';
@@ -188,16 +188,16 @@ function wayOver({ policy, group }: CommandRow): string | undefined {
 
 /** Output folders differ; the package's root is the nearest folder above whose package.json is this package's. */
 export function pagePath(): string {
-  let folder = dirname(fileURLToPath(import.meta.url));
-  while (!isRoot(folder)) folder = dirname(folder);
-  return join(folder, 'docs', 'commands.md');
+  let directory = dirname(fileURLToPath(import.meta.url));
+  while (!isRoot(directory)) directory = dirname(directory);
+  return join(directory, 'docs', 'commands.md');
 }
 
-function isRoot(folder: string): boolean {
+function isRoot(directory: string): boolean {
   try {
-    return JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')).name === 'talus';
+    return JSON.parse(readFileSync(join(directory, 'package.json'), 'utf8')).name === 'talus';
   } catch {
-    if (dirname(folder) === folder) throw new Error('no package root above this file');
+    if (dirname(directory) === directory) throw new Error('no package root above this file');
     return false;
   }
 }

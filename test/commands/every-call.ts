@@ -2,7 +2,7 @@
  * Every command of the table, subcommands included, with arguments that its row accepts: what a test sends that is to hold for all of
  * them. A new row is in it by itself; where plain arguments make no sense to it, it needs an example here, and `test/node/every-phase.test.ts` says so.
  */
-import type { CommandRow } from '../../src/commands/core/command-spec.js';
+import type { CommandSpec } from '../../src/commands/core/command-spec.js';
 import { commandTable } from '../../src/commands/core/command-table.js';
 import type { Reply } from '../../src/resp/reply.js';
 
@@ -109,7 +109,7 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
 };
 
 export interface Call {
-  readonly row: CommandRow;
+  readonly row: CommandSpec;
   readonly argv: readonly string[];
 }
 
@@ -122,7 +122,7 @@ export function everyCall(): readonly Call[] {
 }
 
 /** As many arguments as it needs. A key is as good as a number. */
-function plain({ name, arity }: CommandRow): readonly string[] {
+function plain({ name, arity }: CommandSpec): readonly string[] {
   const words = name.split('|');
   return [...words, ...Array.from({ length: Math.max(0, Math.abs(arity) - words.length) }, () => '1')];
 }
@@ -187,7 +187,7 @@ export class Question {
     const firstEcho = manner.before.length + 1 + (manner.after.length === 0 ? this.moreReplies : 0);
     const isShifted = ECHOES.some((text, at) => {
       const reply = replies[firstEcho + at];
-      return reply !== undefined && !answersEcho(reply, text);
+      return reply !== undefined && !repliesEcho(reply, text);
     });
     return isShifted ? `${name}: another request has its reply` : undefined;
   }
@@ -213,7 +213,7 @@ function isUnasked(reply: Reply): boolean {
 }
 
 /** After MULTI it is queued; while a client listens in RESP2 it is refused. */
-function answersEcho(reply: Reply, text: string): boolean {
+function repliesEcho(reply: Reply, text: string): boolean {
   if (reply.kind === 'bulk') return reply.bytes.toString() === text;
   if (reply.kind === 'simple') return reply.text === 'QUEUED';
   return reply.kind === 'error' && reply.text.startsWith("ERR Can't execute 'echo'");

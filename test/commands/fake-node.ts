@@ -5,13 +5,13 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
-import type { Asker, ClientView, Standing } from '../../src/commands/server/node-admin.js';
+import type { CallingClient, ClientContextView, ClientView } from '../../src/commands/server/node-admin.js';
 import type { NodeView, Session, TableView } from '../../src/commands/server/session.js';
-import { Listener } from '../../src/node/clients/pubsub-client.js';
+import { PubSubClient } from '../../src/node/clients/pubsub-client.js';
 import { ReplyMode } from '../../src/node/clients/reply-mode.js';
 import { Transaction } from '../../src/node/clients/transaction.js';
-import { Channels } from '../../src/node/pubsub/pubsub.js';
-import { AccessLog } from '../../src/node/stats/acl-log.js';
+import { PubSub } from '../../src/node/pubsub/pubsub.js';
+import { AclLog } from '../../src/node/stats/acl-log.js';
 import { HotKeys } from '../../src/node/stats/hot-keys.js';
 import { LatencySpikes } from '../../src/node/stats/latency-spikes.js';
 import { LiveSettings } from '../../src/node/stats/live-settings.js';
@@ -37,19 +37,24 @@ export const fakeNode: NodeView = {
   wallMs,
   slowCalls: new SlowLog(settings, wallMs),
   spikes: new LatencySpikes(settings, wallMs),
-  deniedAccesses: new AccessLog(settings, wallMs),
+  deniedAccesses: new AclLog(settings, wallMs),
   sha1: (bytes) => createHash('sha1').update(bytes).digest(),
   sha256: (bytes) => createHash('sha256').update(bytes).digest('hex'),
   randomHex: (digits) => 'a'.repeat(digits),
-  clients: { seenBy: (asker) => [ownView(asker)], pauseFor: () => {}, unpause: () => {}, monitor: () => {} },
+  clients: {
+    visibleTo: (asker) => [ownView(asker)],
+    pauseFor: () => {},
+    unpause: () => {},
+    monitor: () => {},
+  },
   callTimes: () => [],
   slotCosts: new SlotCosts(settings),
   hotKeys: new HotKeys(new VirtualClock().env(1).env, { cpu: () => ({ user: 0, system: 0 }) }, () => {}),
   resetStats: () => {},
-  changeSettings: (changes) => settings.change(changes, new Map([...CONFIG, ...settings.shown()])),
+  changeSettings: (changes) => settings.change(changes, new Map([...CONFIG, ...settings.entries()])),
   debugCommand: 'local',
   block: () => {},
-  debug: { log: () => {}, reload: async () => {}, expireActively: () => {} },
+  debug: { log: () => {}, reload: async () => {}, setActiveExpiry: () => {} },
   config: () => CONFIG,
   info: async () => [
     [
@@ -64,7 +69,7 @@ export const fakeNode: NodeView = {
 };
 
 /** The connection that asks is the only one. */
-function ownView({ id, current: { user } }: Asker): ClientView {
+function ownView({ id, context: { user } }: CallingClient): ClientView {
   const address = '127.0.0.1:50000';
   const nothing = { describe: () => assert.fail('a session describes itself'), kill: () => {} };
   return { id, user, address, localAddress: '127.0.0.1:9221', type: 'normal', ageSeconds: 0, ...nothing };
@@ -92,20 +97,20 @@ export const fakeTable: TableView = {
   async *keysIn() {
     yield ['a', 'b', 'c'].map((key) => Buffer.from(key));
   },
-  ask: async () => NULL,
+  execute: async () => NULL,
 };
 
 const TOPOLOGY = { clusterId: 'c', epoch: 1, nodes: [], tables: [], featureLevel: FEATURE_LEVEL };
 
 /** What a client of a node without peers has; what it hears goes to `push`. */
-export function loneListener(push: (message: Reply) => void = () => {}): Listener {
+export function loneListener(push: (message: Reply) => void = () => {}): PubSubClient {
   const view = new TopologyView(TOPOLOGY);
   const node = { nodeId: 1, topology: () => view };
-  const channels = new Channels(new VirtualClock().env(1).env, { send: () => false }, node);
-  return new Listener(
-    { ...node, channels, view: { clients: { find: () => undefined } } },
+  const pubsub = new PubSub(new VirtualClock().env(1).env, { send: () => false }, node);
+  return new PubSubClient(
+    { ...node, pubsub, view: { clients: { find: () => undefined } } },
     { protocol: 2, requests: 0, requestsInFlight: 0, push },
-    () => ({ name: 'session', rememberReads: () => {}, whenAnswered: (run) => run() }),
+    () => ({ name: 'session', enableTracking: () => {}, afterPendingRequests: (run) => run() }),
     () => false,
   );
 }
@@ -119,28 +124,28 @@ export class FakeSession implements Session {
   );
   /** Nothing can be queued here. */
   readonly runTransaction = async (): Promise<Reply> => {
-    const taken = this.transaction.take();
+    const taken = this.transaction.takeForExec();
     return 'kind' in taken ? taken : EMPTY_ARRAY;
   };
 
-  readonly current: Standing = {
+  readonly context: ClientContextView = {
     user: 'default',
     isOperator: true,
-    knowsUser: (name) => name === 'default',
+    userExists: (name) => name === 'default',
     authenticate: (user, password) => this.authenticate(user, password),
     select: (table) => this.select(table),
-    users: { all: new Map(), isDefaultGuarded: false, change: async () => {} },
+    users: { all: new Map(), defaultUserHasPassword: false, change: async () => {} },
     mayGrant: () => true,
-    listedNumber: ({ tableId }) => tableId,
+    listedDatabaseNumber: ({ tableId }) => tableId,
   };
   readonly replies = new ReplyMode();
-  readonly channels = loneListener();
+  readonly pubsub = loneListener();
 
   readonly id = 5;
   name = '';
   libName = '';
   libVersion = '';
-  readsHere = false;
+  allowFollowerRead = false;
   protocol: 2 | 3 = 2;
   port: 'plain' | 'cluster' = 'plain';
   authenticated = true;
@@ -174,9 +179,9 @@ export class FakeSession implements Session {
 
   isAsync = false;
 
-  readonly copy = { isReplica: false, onlyFunctions: false, send: async (): Promise<Reply> => OK };
+  readonly sync = { isReplica: false, onlyFunctions: false, send: async (): Promise<Reply> => OK };
 
-  replicasWith(needed: number, timeoutMs: number): Promise<number> {
+  waitForReplicas(needed: number, timeoutMs: number): Promise<number> {
     this.asked.push(`replicas ${needed} ${timeoutMs}`);
     return Promise.resolve(2);
   }

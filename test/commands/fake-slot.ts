@@ -12,11 +12,11 @@ import {
   type KeyRecord,
   PageFault,
   type ScanPage,
+  type ScanRange,
   type Txn,
-  type Walk,
   type WriteContext,
 } from '../../src/slot/model/txn.js';
-import { isDue } from '../../src/slot/state/keyspace.js';
+import { hasExpired } from '../../src/slot/state/keyspace.js';
 import { expiryOf } from '../../src/slot/state/pool/cached-record.js';
 import { WithDoors } from '../slot/with-doors.js';
 
@@ -49,13 +49,13 @@ export class FakeSlot {
   }
 
   context(): WriteContext {
-    return { nowMs: this.nowMs, random: seededRandom(7, 7), index: 42, rules: this.rules };
+    return { nowMs: this.nowMs, random: seededRandom(7, 7), index: 42, featureLevel: this.rules };
   }
 
   /** Live keys with their records, in key order: what two states are compared by. */
   contents(): readonly (readonly [string, KeyRecord])[] {
     return [...this.records]
-      .filter(([, record]) => !isDue(expiryOf(record), this.nowMs))
+      .filter(([, record]) => !hasExpired(expiryOf(record), this.nowMs))
       .sort(([one], [other]) => (one < other ? -1 : 1));
   }
 }
@@ -107,13 +107,13 @@ export class FakeTxn extends WithDoors implements Txn {
 
   readonly isByRange = false;
 
-  cursorOf(): never {
+  cursorForName(): never {
     throw new Error('of a table by range');
   }
 
-  nameOfCursor(): undefined {}
+  nameForCursor(): undefined {}
 
-  scan({ from, count }: Walk): ScanPage {
+  scan({ from, count }: ScanRange): ScanPage {
     this.access(Buffer.alloc(0));
     const rest = this.ordered().filter(({ position }) => position >= (from as number));
     let end = Math.min(count, rest.length);
@@ -135,7 +135,7 @@ export class FakeTxn extends WithDoors implements Txn {
 
   publish(): void {}
 
-  followChanges(): undefined {}
+  trackChanges(): undefined {}
 
   clear(): void {
     this.access(Buffer.alloc(0));
@@ -144,12 +144,12 @@ export class FakeTxn extends WithDoors implements Txn {
 
   private live(key: Buffer): KeyRecord | undefined {
     const record = this.records.get(key.toString('latin1'));
-    return isDue(expiryOf(record), this.nowMs) ? undefined : record;
+    return hasExpired(expiryOf(record), this.nowMs) ? undefined : record;
   }
 
   private ordered() {
     return [...this.records]
-      .filter(([, record]) => !isDue(expiryOf(record), this.nowMs))
+      .filter(([, record]) => !hasExpired(expiryOf(record), this.nowMs))
       .map(([name, { kind }]) => ({ key: Buffer.from(name, 'latin1'), kind }))
       .map((entry) => ({ ...entry, position: positionOf(entry.key) }))
       .sort((one, other) => one.position - other.position || Buffer.compare(one.key, other.key));

@@ -1,17 +1,17 @@
 /** Calls on filters and sketches for scenarios.ts: on some that are there, on new ones, and on keys of other types. */
-import { BloomHead, headFor } from '../../src/commands/probabilistic/bloom-chain.js';
-import { encodeCuckoo } from '../../src/commands/probabilistic/cuckoo-filter.js';
+import { BloomHeader, createBloomHeader } from '../../src/commands/probabilistic/bloom-chain.js';
+import { encodeCuckooHeader } from '../../src/commands/probabilistic/cuckoo-filter.js';
 
-const BLOOM_HEAD = headFor({ capacity: 5, error: 0.01, growth: 2, isFixed: false })!;
-const BLOOM_BYTES = new BloomHead(BLOOM_HEAD).bytes;
-const CUCKOO_HEAD = encodeCuckoo({
+const BLOOM_HEAD = createBloomHeader({ capacity: 5, error: 0.01, expansion: 2, isNonScaling: false })!;
+const BLOOM_BYTES = new BloomHeader(BLOOM_HEAD).bytes;
+const CUCKOO_HEAD = encodeCuckooHeader({
   elements: 1,
   buckets: 4,
   deleted: 0,
   filters: 1,
   bucketSize: 2,
-  moves: 20,
-  growth: 1,
+  maxIterations: 20,
+  expansion: 1,
 });
 
 export const FILTER_SCENARIOS: Readonly<Record<string, readonly string[]>> = {

@@ -1,15 +1,15 @@
 /** Searches find what a look at every member finds, at any size and place; and distances need no function that V8 may change. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { placeOfScore, rangesWithin, scoreOfPlace } from '../../src/commands/geo/geohash.js';
+import { coveringRanges, decodeGeohash, encodeGeohash } from '../../src/commands/geo/geohash.js';
 import {
   arcsine,
   cosine,
   distanceM,
-  distanceOfLatitudesM,
   exactDistanceM,
+  type GeoPoint,
+  latitudeDistanceM,
   legacyDistanceM,
-  type Place,
   sine,
 } from '../../src/commands/geo/sphere.js';
 import { type Random, seededRandom } from '../../src/runtime/random.js';
@@ -17,12 +17,12 @@ import { type Random, seededRandom } from '../../src/runtime/random.js';
 const PLACES = 2000;
 const SEARCHES = 400;
 
-function anyPlace(random: Random): Place {
+function anyPlace(random: Random): GeoPoint {
   const place = { longitude: random.float() * 360 - 180, latitude: random.float() * 170.1 - 85.05 };
   // Many about the date line and the edges of the map.
   if (random.below(4) === 0) place.longitude = (180 - random.float() * 0.5) * (random.below(2) * 2 - 1);
   if (random.below(6) === 0) place.latitude = (85.05 - random.float() * 0.5) * (random.below(2) * 2 - 1);
-  return placeOfScore(scoreOfPlace(place));
+  return decodeGeohash(encodeGeohash(place));
 }
 
 test('the ranges of a search hold every place within reach', () => {
@@ -32,16 +32,15 @@ test('the ranges of a search hold every place within reach', () => {
   for (let search = 0; search < SEARCHES; search++) {
     const center = anyPlace(random);
     const radiusM = 10 ** (random.float() * 8);
-    const ranges = rangesWithin({ center, upM: radiusM, acrossM: radiusM });
+    const ranges = coveringRanges({ center, northSouthM: radiusM, eastWestM: radiusM });
     for (const place of places) {
       const isNear = distanceM(center, place) <= radiusM;
       const beside = { longitude: center.longitude, latitude: place.latitude };
       const isInBox =
-        distanceOfLatitudesM(place.latitude, center.latitude) <= radiusM &&
-        distanceM(place, beside) <= radiusM;
+        latitudeDistanceM(place.latitude, center.latitude) <= radiusM && distanceM(place, beside) <= radiusM;
       if (!isNear && !isInBox) continue;
       found++;
-      const score = scoreOfPlace(place);
+      const score = encodeGeohash(place);
       assert.ok(
         ranges.some(({ from, to }) => from <= score && score < to),
         `${JSON.stringify({ center, place, radiusM })}`,
@@ -52,7 +51,11 @@ test('the ranges of a search hold every place within reach', () => {
 });
 
 test('a small search reads a small part of the world', () => {
-  const ranges = rangesWithin({ center: { longitude: 13, latitude: 52 }, upM: 1000, acrossM: 1000 });
+  const ranges = coveringRanges({
+    center: { longitude: 13, latitude: 52 },
+    northSouthM: 1000,
+    eastWestM: 1000,
+  });
   const read = ranges.filter(({ to }) => to !== Number.POSITIVE_INFINITY);
   assert.ok(read.length <= 9);
   assert.ok(read.reduce((sum, { from, to }) => sum + to - from, 0) < 2 ** 52 / 1e6);

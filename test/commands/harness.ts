@@ -2,7 +2,7 @@
  * Commands as one line of text against a fake slot, and replies as one line of text back.
  */
 import assert from 'node:assert/strict';
-import { gate, isLocal, isRead, refusal } from '../../src/commands/core/command-table.js';
+import { isLocal, isRead, resolveCommand, validateRequest } from '../../src/commands/core/command-table.js';
 import type { Outcome } from '../../src/commands/core/state-machine.js';
 import { runLocal } from '../../src/commands/server/local.js';
 import type { Session } from '../../src/commands/server/session.js';
@@ -54,12 +54,12 @@ export function show(reply: Reply): string {
 
 /** As the node would: gate, then parse, then the slot. A fault of the first run is answered by a second. */
 export function execute(slot: FakeSlot, argv: Argv, faultAt?: number): Reply {
-  const gated = gate(argv);
+  const gated = resolveCommand(argv);
   if (gated.kind === 'refused') return gated.reply;
-  const refused = refusal(gated);
-  if (refused !== undefined) return refused;
-  if (isLocal(gated.row)) throw new InvariantError(`${gated.row.name} runs on a node`);
-  return isRead(gated.row) ? runRead(slot, argv, faultAt) : runWrite(slot, argv, faultAt).reply;
+  const rejected = validateRequest(gated);
+  if (rejected !== undefined) return rejected;
+  if (isLocal(gated.spec)) throw new InvariantError(`${gated.spec.name} runs on a node`);
+  return isRead(gated.spec) ? runRead(slot, argv, faultAt) : runWrite(slot, argv, faultAt).reply;
 }
 
 export function run(slot: FakeSlot, line: string): string {
@@ -68,10 +68,10 @@ export function run(slot: FakeSlot, line: string): string {
 
 export async function runOnNode(session: Session, line: string): Promise<string> {
   const argv = words(line);
-  const gated = gate(argv);
+  const gated = resolveCommand(argv);
   if (gated.kind === 'refused') return show(gated.reply);
-  if (!isLocal(gated.row)) throw new InvariantError(`${gated.row.name} runs on a slot`);
-  return show(refusal(gated) ?? (await runLocal(gated.row, session, argv)));
+  if (!isLocal(gated.spec)) throw new InvariantError(`${gated.spec.name} runs on a slot`);
+  return show(validateRequest(gated) ?? (await runLocal(gated.spec, session, argv)));
 }
 
 function runRead(slot: FakeSlot, argv: Argv, faultAt?: number): Reply {
@@ -104,7 +104,7 @@ function withoutFault<Result>(first: () => Result, again: () => Result): Result 
 }
 
 /** `command => reply` a line, on one slot; `+n` lets n milliseconds pass. */
-export function story(text: string): void {
+export function scenario(text: string): void {
   const slot = new FakeSlot(1_700_000_000_000);
   for (const line of text.trim().split('\n')) {
     const [command = '', reply] = line.trim().split(' => ');

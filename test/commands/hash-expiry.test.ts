@@ -1,12 +1,12 @@
 /** Fields of hashes that expire, as the manuals of Redis 7.4 and 8 tell it: no Redis of Debian has them. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { sealPayload } from '../../src/rdb/dump-payload.js';
+import { encodeDumpPayload } from '../../src/rdb/dump-payload.js';
 import { FakeSlot } from './fake-slot.js';
-import { execute, run, show, story, words } from './harness.js';
+import { execute, run, scenario, show, words } from './harness.js';
 
 test('a field whose time has come is there for no command', () => {
-  story(`hset h a 1 b 2 c 3 d 4 => :4
+  scenario(`hset h a 1 b 2 c 3 d 4 => :4
          hpexpire h 1000 fields 2 a c => [:1, :1]
          hlen h => :4
          hpttl h fields 3 a b none => [:1000, :-1, :-2]
@@ -36,7 +36,7 @@ test('a field whose time has come is there for no command', () => {
 });
 
 test('a hash dies with its last field', () => {
-  story(`hset h a 1 b 2 => :2
+  scenario(`hset h a 1 b 2 => :2
          hexpire h 1 fields 1 a => [:1]
          hexpire h 5 fields 1 b => [:1]
          ttl h => :-1
@@ -61,7 +61,7 @@ test('a hash dies with its last field', () => {
 });
 
 test('the key keeps a time of its own', () => {
-  story(`hset h a 1 => :1
+  scenario(`hset h a 1 => :1
          hexpire h 100 fields 1 a => [:1]
          expire h 50 => :1
          ttl h => :50
@@ -76,7 +76,7 @@ test('the key keeps a time of its own', () => {
 });
 
 test('conditions, moments and counts of fields', () => {
-  story(`hset h a 1 b 2 => :2
+  scenario(`hset h a 1 b 2 => :2
          hexpire h 100 xx fields 1 a => [:0]
          hexpire h 100 gt fields 1 a => [:0]
          hexpire h 100 lt fields 1 a => [:1]
@@ -111,7 +111,7 @@ test('conditions, moments and counts of fields', () => {
 });
 
 test('HGETEX, HSETEX and HGETDEL', () => {
-  story(`hsetex h ex 10 fields 2 a 1 b 2 => :1
+  scenario(`hsetex h ex 10 fields 2 a 1 b 2 => :1
          httl h fields 2 a b => [:10, :10]
          hsetex h fnx fields 2 b 3 c 3 => :0
          hsetex h fxx fields 2 b 3 c 3 => :0
@@ -170,7 +170,7 @@ test('hashes come with their expiries from Redis and from Valkey', () => {
   };
   const sealed = (version: number, ...parts: readonly (Buffer | readonly number[])[]): Buffer => {
     const value = Buffer.concat(parts.map((part) => Buffer.from(part)));
-    return sealPayload([value], version);
+    return encodeDumpPayload([value], version);
   };
   const text = (word: string): readonly number[] => [word.length, ...Buffer.from(word)];
   const packed = [0x81, 97, 2, 1, 1, 0xf1, 0x88, 0x13, 3, 0x81, 98, 2, 2, 1, 0, 1, 0xff];

@@ -1,7 +1,7 @@
 /** Documents in each encoding that versions of Redis' module have written. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { sealPayload } from '../../src/rdb/dump-payload.js';
+import { encodeDumpPayload } from '../../src/rdb/dump-payload.js';
 import { integerElement, stringElement } from '../../src/rdb/module-element-reader.js';
 import type { ModuleElement } from '../../src/rdb/value.js';
 import { writeValue } from '../../src/rdb/write-value.js';
@@ -25,7 +25,7 @@ function document(slot: FakeSlot, key: string): string {
 
 function restored(version: number, ...elements: readonly ModuleElement[]): string {
   const slot = new FakeSlot(1000);
-  const dump = sealPayload(writeValue({ kind: 'module', module: 'ReJSON-RL', version, elements }));
+  const dump = encodeDumpPayload(writeValue({ kind: 'module', module: 'ReJSON-RL', version, elements }));
   const reply = call(slot, 'restore', 'k', '0', dump);
   return reply === '+OK' ? document(slot, 'k') : reply;
 }

@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { packageRoot } from '../../jepsen-style/processes.js';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
-import type { SlotRow } from '../../src/commands/core/command-spec.js';
-import { commandTable, findRow } from '../../src/commands/core/command-table.js';
+import type { SlotCommand } from '../../src/commands/core/command-spec.js';
+import { commandTable, lookupCommand } from '../../src/commands/core/command-table.js';
 import { FakeSlot } from './fake-slot.js';
 import { execute, show, words } from './harness.js';
 
@@ -38,7 +38,7 @@ test('a script cannot call a command or an option that is newer than its log ent
       ),
     );
   };
-  const append = findRow(words('append k v')) as SlotRow;
+  const append = lookupCommand(words('append k v')) as SlotCommand;
   const { level } = append;
   t.after(() => Object.assign(append, { level, optionsLevel: undefined }));
   Object.assign(append, { level: FEATURE_LEVEL });

@@ -5,7 +5,7 @@ import type { ClusterRangeView } from '../../src/commands/server/session.js';
 import { FakeSession, fakeNode, fakeTable, settings } from './fake-node.js';
 import { runOnNode } from './harness.js';
 
-const answer = (line: string, session = new FakeSession()) => runOnNode(session, line);
+const reply = (line: string, session = new FakeSession()) => runOnNode(session, line);
 const NAME_1 = '1'.repeat(40);
 const NAME_2 = '2'.repeat(40);
 const NAME_3 = '3'.repeat(40);
@@ -13,115 +13,115 @@ const NAME_3 = '3'.repeat(40);
 test('HELLO chooses the protocol, authenticates and names in one go, or does nothing', async () => {
   const session = new FakeSession();
   session.authenticated = false;
-  assert.match(await answer('hello 2', session), /^-NOAUTH HELLO must be called/);
-  assert.equal(await answer('hello 4', session), '-NOPROTO unsupported protocol version');
-  assert.match(await answer('hello 3 auth default wrong setname bob', session), /^-WRONGPASS/);
+  assert.match(await reply('hello 2', session), /^-NOAUTH HELLO must be called/);
+  assert.equal(await reply('hello 4', session), '-NOPROTO unsupported protocol version');
+  assert.match(await reply('hello 3 auth default wrong setname bob', session), /^-WRONGPASS/);
   assert.deepEqual([session.name, session.protocol], ['', 2]);
-  assert.match(await answer('hello 3 auth default secret setname bob', session), /"proto": :3, "id": :5/);
+  assert.match(await reply('hello 3 auth default secret setname bob', session), /"proto": :3, "id": :5/);
   assert.deepEqual([session.name, session.protocol], ['bob', 3]);
-  assert.match(await answer('hello', session), /"proto": :3.*"mode": "standalone"/);
+  assert.match(await reply('hello', session), /"proto": :3.*"mode": "standalone"/);
   session.port = 'cluster';
-  assert.match(await answer('hello 2', session), /"proto": :2.*"mode": "cluster"/);
+  assert.match(await reply('hello 2', session), /"proto": :2.*"mode": "cluster"/);
   assert.deepEqual(session.asked, ['authenticate default wrong', 'authenticate default secret']);
 });
 
 test('AUTH hands table and password to the session', async () => {
   const session = new FakeSession();
-  assert.equal(await answer('auth secret', session), '+OK');
-  assert.match(await answer('auth orders wrong', session), /^-WRONGPASS/);
+  assert.equal(await reply('auth secret', session), '+OK');
+  assert.match(await reply('auth orders wrong', session), /^-WRONGPASS/);
   assert.deepEqual(session.asked, ['authenticate undefined secret', 'authenticate orders wrong']);
 });
 
 test('QUIT, RESET and SELECT reach the session', async () => {
   const session = new FakeSession();
-  assert.equal(await answer('quit', session), '+OK');
-  assert.equal(await answer('reset', session), '+RESET');
-  assert.equal(await answer('select 0', session), '+OK');
-  assert.equal(await answer('select 9', session), '-ERR DB index is out of range');
+  assert.equal(await reply('quit', session), '+OK');
+  assert.equal(await reply('reset', session), '+RESET');
+  assert.equal(await reply('select 0', session), '+OK');
+  assert.equal(await reply('select 9', session), '-ERR DB index is out of range');
   assert.deepEqual(session.asked, ['quit', 'reset', 'select 0', 'select 9']);
 });
 
 test('CLIENT keeps what it is told, in a form that CLIENT LIST can show', async () => {
   const session = new FakeSession();
-  assert.equal(await answer('client setinfo LIB-NAME node-client', session), '+OK');
-  assert.equal(await answer('client setinfo lib-ver 1.2', session), '+OK');
-  assert.equal(await answer('client setinfo foo 1', session), "-ERR Unrecognized option 'foo'");
+  assert.equal(await reply('client setinfo LIB-NAME node-client', session), '+OK');
+  assert.equal(await reply('client setinfo lib-ver 1.2', session), '+OK');
+  assert.equal(await reply('client setinfo foo 1', session), "-ERR Unrecognized option 'foo'");
   assert.equal(
-    await answer('client setinfo lib-name a\nb', session),
+    await reply('client setinfo lib-name a\nb', session),
     '-ERR lib-name cannot contain spaces, newlines or special characters.',
   );
-  assert.equal(await answer('client setname bob', session), '+OK');
+  assert.equal(await reply('client setname bob', session), '+OK');
   const line = '"id=5 name=bob lib-name=node-client lib-ver=1.2\\n"';
-  assert.equal(await answer('client info', session), line);
-  assert.equal(await answer('client list', session), line);
-  assert.equal(await answer('client list id 1 5', session), line);
-  assert.equal(await answer('client list id 1', session), '""');
-  assert.equal(await answer('client list type pubsub', session), '""');
-  assert.equal(await answer('client no-touch maybe', session), '-ERR syntax error');
+  assert.equal(await reply('client info', session), line);
+  assert.equal(await reply('client list', session), line);
+  assert.equal(await reply('client list id 1 5', session), line);
+  assert.equal(await reply('client list id 1', session), '""');
+  assert.equal(await reply('client list type pubsub', session), '""');
+  assert.equal(await reply('client no-touch maybe', session), '-ERR syntax error');
 });
 
 test('DEBUG SLEEP blocks the node, for those who may and for as long as they say', async () => {
   const blocked: number[] = [];
   const node = { ...fakeNode, block: (ms: number) => void blocked.push(ms) };
   const session = Object.assign(new FakeSession(), { node });
-  assert.equal(await answer('debug SLEEP 0.25', session), '+OK');
-  assert.equal(await answer('debug sleep 5', session), '+OK');
+  assert.equal(await reply('debug SLEEP 0.25', session), '+OK');
+  assert.equal(await reply('debug sleep 5', session), '+OK');
   assert.deepEqual(blocked, [250, 5000]);
-  assert.equal(await answer('debug sleep soon', session), '-ERR value is not a valid float');
+  assert.equal(await reply('debug sleep soon', session), '-ERR value is not a valid float');
   const misspelt = "-ERR unknown subcommand or wrong number of arguments for 'jmap'. Try DEBUG HELP.";
-  assert.equal(await answer('debug jmap', session), misspelt);
+  assert.equal(await reply('debug jmap', session), misspelt);
   session.fromLoopback = false;
-  assert.match(await answer('debug sleep 1', session), /^-ERR DEBUG command not allowed/);
+  assert.match(await reply('debug sleep 1', session), /^-ERR DEBUG command not allowed/);
   node.debugCommand = 'yes';
-  assert.equal(await answer('debug sleep 1', session), '+OK');
+  assert.equal(await reply('debug sleep 1', session), '+OK');
   session.fromLoopback = true;
   node.debugCommand = 'no';
-  assert.match(await answer('debug sleep 1', session), /^-ERR DEBUG command not allowed/);
+  assert.match(await reply('debug sleep 1', session), /^-ERR DEBUG command not allowed/);
   assert.deepEqual(blocked, [250, 5000, 1000]);
 });
 
 test('CONFIG reads by pattern, and sets what can change: all that is named, or nothing', async () => {
-  assert.equal(await answer('config get PORT'), '{"port": "9221"}');
-  assert.equal(await answer('config get b* data-*'), '{"data-dir": "./data", "binlog-bytes-max": "1048576"}');
-  assert.equal(await answer('config get nothing'), '{}');
-  const refused = async (line: string, why: string) =>
+  assert.equal(await reply('config get PORT'), '{"port": "9221"}');
+  assert.equal(await reply('config get b* data-*'), '{"data-dir": "./data", "binlog-bytes-max": "1048576"}');
+  assert.equal(await reply('config get nothing'), '{}');
+  const rejected = async (line: string, reason: string) =>
     assert.equal(
-      await answer(`config set ${line}`),
-      `-ERR CONFIG SET failed (possibly related to argument ${why}`,
+      await reply(`config set ${line}`),
+      `-ERR CONFIG SET failed (possibly related to argument ${reason}`,
     );
-  await refused('port 1', "'port') - can't set immutable config");
-  assert.equal(await answer('config set port 9221'), '+OK', 'it is what it is');
+  await rejected('port 1', "'port') - can't set immutable config");
+  assert.equal(await reply('config set port 9221'), '+OK', 'it is what it is');
   assert.equal(
-    await answer('config set slowlog-max-len 5 bogus 1'),
+    await reply('config set slowlog-max-len 5 bogus 1'),
     "-ERR Unknown option or number of arguments for CONFIG SET - 'bogus'",
   );
-  await refused('slowlog-max-len 5 slowlog-max-len 6', "'slowlog-max-len') - duplicate parameter");
-  await refused(
+  await rejected('slowlog-max-len 5 slowlog-max-len 6', "'slowlog-max-len') - duplicate parameter");
+  await rejected(
     'slowlog-max-len 5 latency-monitor-threshold x',
     "'latency-monitor-threshold') - argument couldn't be parsed into an integer",
   );
   assert.equal(settings.slowlogMaxLen, 128);
-  assert.equal(await answer('config set SLOWLOG-max-len 5 latency-tracking-info-percentiles 99.0'), '+OK');
+  assert.equal(await reply('config set SLOWLOG-max-len 5 latency-tracking-info-percentiles 99.0'), '+OK');
   assert.deepEqual([settings.slowlogMaxLen, settings.latencyPercentiles], [5, [99]]);
-  assert.equal(await answer('config resetstat'), '+OK');
-  assert.match(await answer('config rewrite'), /^-ERR CONFIG REWRITE is not supported/);
+  assert.equal(await reply('config resetstat'), '+OK');
+  assert.match(await reply('config rewrite'), /^-ERR CONFIG REWRITE is not supported/);
 });
 
 test('INFO lays sections out as Redis does', async () => {
   const server = '# Server\\r\\nredis_version:7.4.1\\r\\ntcp_port:9221\\r\\n';
-  assert.equal(await answer('info server'), `"${server}"`);
-  assert.equal(await answer('info'), `"${server}\\r\\n# Keyspace\\r\\ndb0:keys=1\\r\\n"`);
-  assert.equal(await answer('info KEYSPACE nothing'), '"# Keyspace\\r\\ndb0:keys=1\\r\\n"');
-  assert.equal(await answer('info nothing'), '""');
+  assert.equal(await reply('info server'), `"${server}"`);
+  assert.equal(await reply('info'), `"${server}\\r\\n# Keyspace\\r\\ndb0:keys=1\\r\\n"`);
+  assert.equal(await reply('info KEYSPACE nothing'), '"# Keyspace\\r\\ndb0:keys=1\\r\\n"');
+  assert.equal(await reply('info nothing'), '""');
 });
 
 test('TIME is the wall clock in seconds and microseconds', async () => {
-  assert.equal(await answer('time'), '["1700000000", "123456"]');
+  assert.equal(await reply('time'), '["1700000000", "123456"]');
 });
 
 const onClusterPort = (line: string, ranges?: readonly ClusterRangeView[]) => {
   const table = ranges === undefined ? fakeTable : { ...fakeTable, ranges: async () => ranges };
-  return answer(line, Object.assign(new FakeSession(), { port: 'cluster' as const, table }));
+  return reply(line, Object.assign(new FakeSession(), { port: 'cluster' as const, table }));
 };
 
 test('CLUSTER SLOTS names one node a range: its leader, or a member that can be reached while there is none', async () => {
@@ -175,9 +175,9 @@ test('where one node leads all, those with a copy of all are its replicas: clien
 
 test('on the plain port CLUSTER answers as a Redis without cluster; SLOTS is the door for those who know better', async () => {
   for (const line of ['nodes', 'info', 'shards', 'myid', 'keyslot a', 'countkeysinslot 1', 'help']) {
-    assert.equal(await answer(`cluster ${line}`), '-ERR This instance has cluster support disabled');
+    assert.equal(await reply(`cluster ${line}`), '-ERR This instance has cluster support disabled');
   }
-  assert.equal(await answer('cluster slots'), await onClusterPort('cluster slots'));
+  assert.equal(await reply('cluster slots'), await onClusterPort('cluster slots'));
 });
 
 test('CLUSTER SHARDS has a shard a node', async () => {
@@ -234,28 +234,28 @@ test('HELP of every container ends as Redis ends it', async () => {
 });
 
 test('COMMAND tells of every command, and DOCS of those that exist', async () => {
-  const count = Number((await answer('command count')).slice(1));
+  const count = Number((await reply('command count')).slice(1));
   assert.ok(count > 50);
   assert.match(
-    await answer('command docs get bogus'),
+    await reply('command docs get bogus'),
     /^\{"get": \{"summary": "Returns the string value of a key\."/,
   );
   assert.match(
-    await answer('command list filterby aclcat dangerous'),
+    await reply('command list filterby aclcat dangerous'),
     /"flushall", "flushdb", "hotkeys\|get", .*"info", "keys"/,
   );
   assert.match(
-    await answer('command info mset'),
+    await reply('command info mset'),
     /"request_policy:multi_shard", "response_policy:all_succeeded"/,
   );
 });
 
 test('READONLY and READWRITE choose who serves reads', async () => {
   const session = new FakeSession();
-  assert.equal(await answer('readonly', session), '+OK');
-  assert.equal(session.readsHere, true);
-  assert.equal(await answer('readwrite', session), '+OK');
-  assert.equal(session.readsHere, false);
+  assert.equal(await reply('readonly', session), '+OK');
+  assert.equal(session.allowFollowerRead, true);
+  assert.equal(await reply('readwrite', session), '+OK');
+  assert.equal(session.allowFollowerRead, false);
 });
 
 test('MEMORY tells what the process has, by the figures of INFO', async () => {
@@ -268,18 +268,18 @@ test('MEMORY tells what the process has, by the figures of INFO', async () => {
   const node = { ...fakeNode, info: async () => [['Memory', pool]] as const };
   const session = Object.assign(new FakeSession(), { node });
   assert.match(
-    await answer('memory stats', session),
+    await reply('memory stats', session),
     /"total.allocated": :900, "overhead.total": :701, "dataset.bytes": :199/,
   );
-  assert.match(await answer('memory doctor', session), /reads the rest from its disk: 7 times/);
-  assert.match(await answer('memory doctor'), /fits into its memory/);
+  assert.match(await reply('memory doctor', session), /reads the rest from its disk: 7 times/);
+  assert.match(await reply('memory doctor'), /fits into its memory/);
 });
 
 test('WAITAOF tells of the own disk and of the others; a table that answers before it has synced can only tell of the others', async () => {
   const session = new FakeSession();
-  assert.match(await answer('waitaof 1 2 100', session), /:1.*:2/);
+  assert.match(await reply('waitaof 1 2 100', session), /:1.*:2/);
   session.isAsync = true;
-  assert.match(await answer('waitaof 0 2 100', session), /:0.*:2/);
+  assert.match(await reply('waitaof 0 2 100', session), /:0.*:2/);
   for (const line of ['waitaof 1 0 0', 'waitaof 2 0 0', 'waitaof 0 -1 0', 'waitaof 0 0 -1'])
-    assert.match(await answer(line, session), /^-ERR /, line);
+    assert.match(await reply(line, session), /^-ERR /, line);
 });

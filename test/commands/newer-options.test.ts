@@ -1,13 +1,13 @@
 /** Options of Redis 8 and Valkey 9 for older commands. test/conformance/newer-writes.long.ts compares them with the real servers. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { SlotRow } from '../../src/commands/core/command-spec.js';
-import { findRow } from '../../src/commands/core/command-table.js';
+import type { SlotCommand } from '../../src/commands/core/command-spec.js';
+import { lookupCommand } from '../../src/commands/core/command-table.js';
 import { requiredLevel } from '../../src/commands/core/feature-levels.js';
-import { story, words } from './harness.js';
+import { scenario, words } from './harness.js';
 
 test('BITOP compares the first string with the others', () => {
-  story(`mset a \x0f b \x33 c \x55\x41 => +OK
+  scenario(`mset a \x0f b \x33 c \x55\x41 => +OK
     bitop diff r a b c => :2
     bitfield r get u16 0 => [:${0x0800}]
     bitop diff1 r a b c => :2
@@ -20,7 +20,7 @@ test('BITOP compares the first string with the others', () => {
 });
 
 test('AGGREGATE COUNT adds the weights of the sets that hold a member', () => {
-  story(`zadd z 5 a 6 b => :2
+  scenario(`zadd z 5 a 6 b => :2
     zadd y 7 a => :1
     zunionstore r 2 z y weights 2 3 aggregate count => :2
     zmscore r a b => [5, 2]
@@ -28,14 +28,15 @@ test('AGGREGATE COUNT adds the weights of the sets that hold a member', () => {
 });
 
 test('BYPOLYGON finds the members inside, also of a concave polygon', () => {
-  story(`geoadd g 1 1 a 5 5 b 9 1 c 5 1.5 d => :4
+  scenario(`geoadd g 1 1 a 5 5 b 9 1 c 5 1.5 d => :4
     geosearch g bypolygon 3 0 0 3 0 0 3 withdist => [["a", "45.5731"]]
     geosearchstore r g bypolygon 5 0 0 10 0 10 9 5 1 0 9 => :2
     zrange r 0 -1 => ["a", "c"]`);
 });
 
 test('a newer option needs level 7, and a key or a value of that name does not', () => {
-  const levelOf = (line: string): number => requiredLevel(findRow(words(line)) as SlotRow, words(line));
+  const levelOf = (line: string): number =>
+    requiredLevel(lookupCommand(words(line)) as SlotCommand, words(line));
   for (const [older, newer] of [
     ['bitop or diff a b', 'bitop diff r a b'],
     ['bitop not one a', 'bitop one r a'],

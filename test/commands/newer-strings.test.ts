@@ -1,9 +1,9 @@
 /** What no Redis of Debian has: commands of Redis 8 and Valkey 9, as their manuals tell them. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FILTERS_LEVEL, FIRST_LEVEL } from '../../src/cluster/features.js';
-import { findRow } from '../../src/commands/core/command-table.js';
-import { refusedAtLevel } from '../../src/commands/core/feature-levels.js';
+import { FIRST_LEVEL, PROBABILISTIC_TYPES_LEVEL } from '../../src/cluster/features.js';
+import { lookupCommand } from '../../src/commands/core/command-table.js';
+import { checkFeatureLevel } from '../../src/commands/core/feature-levels.js';
 import { xxh3 } from '../../src/commands/util/xxh3.js';
 import { FakeSlot } from './fake-slot.js';
 import { run, words } from './harness.js';
@@ -11,7 +11,7 @@ import { run, words } from './harness.js';
 const NOW_MS = 1_700_000_000_000;
 
 /** `command => reply` a line, on one slot. */
-function story(text: string): void {
+function scenario(text: string): void {
   const slot = new FakeSlot(NOW_MS);
   for (const line of text.trim().split('\n')) {
     const [command = '', reply] = line.trim().split(' => ');
@@ -20,7 +20,7 @@ function story(text: string): void {
 }
 
 test('SET compares before it sets; what is not there equals nothing', () => {
-  story(`set k a ifeq b => nil
+  scenario(`set k a ifeq b => nil
          get k => nil
          set k a ifne b => +OK
          set k b ifeq x => nil
@@ -43,7 +43,7 @@ test('SET compares before it sets; what is not there equals nothing', () => {
 test('digests are the 16 digits of XXH3, and may be compared instead of the value', () => {
   const value =
     'v8lf0c11xh8ymlqztfd3eeq16kfn4sspw7fqmnuuq3k3t75em5wdizgcdw7uc26nnf961u2jkfzkjytls2kwlj7626sd';
-  story(`set k ${value} => +OK
+  scenario(`set k ${value} => +OK
          digest k => "00006c38adf31777"
          digest none => nil
          set k new ifdeq 00006C38ADF31777 => +OK
@@ -77,7 +77,7 @@ test('XXH3 at every turn of its road: xxhsum -H3 tells the same', () => {
 });
 
 test('a lock is released by its owner only', () => {
-  story(`set lock mine => +OK
+  scenario(`set lock mine => +OK
          delifeq lock theirs => :0
          delifeq lock mine => :1
          delifeq lock mine => :0
@@ -96,7 +96,7 @@ test('a lock is released by its owner only', () => {
 });
 
 test('HGETDEL takes fields out, and the key with the last one', () => {
-  story(`hset h a 1 b 2 c 3 => :3
+  scenario(`hset h a 1 b 2 c 3 => :3
          hgetdel h fields 3 a none a => ["1", nil, nil]
          hgetdel h fields 2 a => -ERR The \`numfields\` parameter must match the number of arguments
          hgetdel h fields 0 a => -ERR Number of fields must be a positive integer
@@ -108,7 +108,7 @@ test('HGETDEL takes fields out, and the key with the last one', () => {
 });
 
 test('MSETEX sets all or none, with one expiration', () => {
-  story(`msetex 2 a 1 b 2 ex 100 => :1
+  scenario(`msetex 2 a 1 b 2 ex 100 => :1
          mget a b => ["1", "2"]
          ttl b => :100
          msetex 2 b 3 c 4 nx => :0
@@ -129,7 +129,7 @@ test('MSETEX sets all or none, with one expiration', () => {
 });
 
 test('INCREX counts within bounds', () => {
-  story(`increx n => [:1, :1]
+  scenario(`increx n => [:1, :1]
          increx n byint 10 ubound 5 => [:1, :0]
          increx n byint 10 ubound 5 saturate => [:5, :4]
          increx n byint -10 lbound 0 saturate => [:0, :-5]
@@ -153,7 +153,7 @@ test('INCREX counts within bounds', () => {
 });
 
 test('INCREX begins a window once, and leaves it alone after that', () => {
-  story(`increx hits ex 60 enx => [:1, :1]
+  scenario(`increx hits ex 60 enx => [:1, :1]
          ttl hits => :60
          increx hits ex 90 enx => [:2, :1]
          ttl hits => :60
@@ -172,20 +172,23 @@ test('INCREX begins a window once, and leaves it alone after that', () => {
 });
 
 test('while a node of the first level is there, what came later is refused, and nothing else', () => {
-  const isRefused = (line: string): boolean => {
+  const isRejected = (line: string): boolean => {
     const argv = words(line);
-    return refusedAtLevel(findRow(argv)!, argv, FIRST_LEVEL) !== undefined;
+    return checkFeatureLevel(lookupCommand(argv)!, argv, FIRST_LEVEL) !== undefined;
   };
   for (const line of ['set k v', 'set k v nx ex 5', 'get k', 'zadd z 1 a'])
-    assert.equal(isRefused(line), false, line);
+    assert.equal(isRejected(line), false, line);
   for (const line of ['set k v ifeq a', 'delifeq k v', 'sinter a b', 'setbit k 1 1', 'geoadd g 1 2 a'])
-    assert.equal(isRefused(line), true, line);
+    assert.equal(isRejected(line), true, line);
 });
 
 test('so is what came with a later level while a node of the one before is there', () => {
   for (const line of ['bf.add k x', 'cf.add k x', 'cms.query k x', 'topk.add k x', 'tdigest.add k 1']) {
     const argv = words(line);
-    assert.ok(refusedAtLevel(findRow(argv)!, argv, FILTERS_LEVEL - 1) !== undefined, line);
-    assert.equal(refusedAtLevel(findRow(argv)!, argv, FILTERS_LEVEL), undefined, line);
+    assert.ok(
+      checkFeatureLevel(lookupCommand(argv)!, argv, PROBABILISTIC_TYPES_LEVEL - 1) !== undefined,
+      line,
+    );
+    assert.equal(checkFeatureLevel(lookupCommand(argv)!, argv, PROBABILISTIC_TYPES_LEVEL), undefined, line);
   }
 });

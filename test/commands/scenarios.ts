@@ -2,7 +2,7 @@
  * For each row that touches a slot: calls on a few prepared keys, which find something, nothing, or the wrong type.
  */
 import assert from 'node:assert/strict';
-import { sealPayload } from '../../src/rdb/dump-payload.js';
+import { encodeDumpPayload } from '../../src/rdb/dump-payload.js';
 import type { Value } from '../../src/rdb/value.js';
 import { writeValue } from '../../src/rdb/write-value.js';
 import { FILTER_PREPARATION, FILTER_SCENARIOS } from './filter-scenarios.js';
@@ -391,7 +391,7 @@ export const SCENARIOS: Readonly<Record<string, readonly string[]>> = {
 
 /** As a word of a line. */
 function payload(value: Value): string {
-  const text = sealPayload(writeValue(value)).toString('latin1');
+  const text = encodeDumpPayload(writeValue(value)).toString('latin1');
   assert.ok(!text.includes(' '), 'a payload that would be two words');
   return text;
 }

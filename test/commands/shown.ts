@@ -10,8 +10,8 @@ export function shownBy(show: (reply: Reply) => string): StateMachine<string> {
       const { reply, failed } = stateMachine.apply(txn, argv, ctx);
       return { reply: show(reply), failed };
     },
-    readStep: (view, step) => show(stateMachine.readStep(view, step)),
-    applyStep: (txn, step) => show(stateMachine.applyStep(txn, step)),
+    readInternal: (view, step) => show(stateMachine.readInternal(view, step)),
+    applyInternal: (txn, step) => show(stateMachine.applyInternal(txn, step)),
     keys: (argv) => stateMachine.keys(argv),
   };
 }

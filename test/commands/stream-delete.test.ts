@@ -1,6 +1,6 @@
 /** XDELEX and XACKDEL, as the manual of Redis 8.2 tells it: no Redis of Debian has them. */
 import { test } from 'node:test';
-import { story } from './harness.js';
+import { scenario } from './harness.js';
 
 /** Two groups; the first has read both entries, the second the first one. */
 const READ = `xadd x 1 f v => "1-0"
@@ -14,7 +14,7 @@ const READ = `xadd x 1 f v => "1-0"
          xgroup setid x h 1 => +OK`;
 
 test('XACKDEL acknowledges, and removes what nobody else needs', () => {
-  story(`${READ}
+  scenario(`${READ}
          xackdel x g acked ids 2 1 2 => [:2, :2]
          xlen x => :2
          xackdel x h acked ids 2 1 2 => [:1, :-1]
@@ -22,19 +22,19 @@ test('XACKDEL acknowledges, and removes what nobody else needs', () => {
          xackdel x g ids 1 1 => [:-1]
          xackdel x none ids 1 1 => [:-1]
          xackdel none g ids 2 1 2 => [:-1, :-1]`);
-  story(`${READ}
+  scenario(`${READ}
          xackdel x g ids 3 1 2 2 => [:1, :1, :-1]
          xlen x => :0
          xpending x g => [:0, nil, nil, nil]
          xpending x h => [:1, "1-0", "1-0", [["d", "1"]]]
          xackdel x h keepref ids 1 1 => [:1]`);
-  story(`${READ}
+  scenario(`${READ}
          xackdel x g delref ids 1 1 => [:1]
          xpending x h => [:0, nil, nil, nil]`);
 });
 
 test('XDELEX removes entries, with what groups have pending or not', () => {
-  story(`${READ}
+  scenario(`${READ}
          xdelex x acked ids 3 1 2 9 => [:2, :2, :-1]
          xdelex x ids 2 2 2 => [:1, :-1]
          xpending x g => [:2, "1-0", "2-0", [["c", "2"]]]
@@ -46,7 +46,7 @@ test('XDELEX removes entries, with what groups have pending or not', () => {
 });
 
 test('options that make no sense', () => {
-  story(`xdelex x ids 0 1 => -ERR Number of IDs must be a positive integer
+  scenario(`xdelex x ids 0 1 => -ERR Number of IDs must be a positive integer
          xdelex x ids a 1 => -ERR Number of IDs must be a positive integer
          xdelex x ids 3 1 2 => -ERR The \`numids\` parameter must match the number of arguments
          xdelex x ids 1 1 2 => -ERR syntax error

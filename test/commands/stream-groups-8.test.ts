@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { STREAMS_8_LEVEL } from '../../src/cluster/features.js';
-import { itemsOf } from '../../src/import-export/client/reply-accessors.js';
+import { replyItems } from '../../src/import-export/client/reply-accessors.js';
 import { seededRandom } from '../../src/runtime/random.js';
 import { FakeSlot } from './fake-slot.js';
-import { execute, run, story, words } from './harness.js';
+import { execute, run, scenario, words } from './harness.js';
 
 const NOW_MS = 1_700_000_000_000;
 
@@ -59,7 +59,7 @@ test('a lag that is known is the number of entries that the group has not read',
       known++;
       assert.equal(
         lag,
-        `:${itemsOf(execute(slot, words(`xrange x (${lastId} +`))).length}`,
+        `:${replyItems(execute(slot, words(`xrange x (${lastId} +`))).length}`,
         `round ${round}, id ${id}`,
       );
     }
@@ -68,7 +68,7 @@ test('a lag that is known is the number of entries that the group has not read',
 });
 
 test('XREAD + returns the last entry', () => {
-  story(`${READ}
+  scenario(`${READ}
     xread count 9 streams x none + + => [("x", [["4-0", ["f", "v"]]])]
     xdel x 4 => :1
     xread streams x + => [("x", [["3-0", ["f", "v"]]])]
@@ -77,7 +77,7 @@ test('XREAD + returns the last entry', () => {
 });
 
 test('XNACK leaves entries pending without an owner, for anyone to claim', () => {
-  story(`${READ}
+  scenario(`${READ}
     xnack x g silent ids 2 1 2 => :1
     xnack x g fatal ids 1 3 => :1
     xnack x g fail ids 2 4 9 force retrycount 7 => :1
@@ -104,7 +104,7 @@ test('released entries survive DUMP and RESTORE', () => {
 });
 
 test('trimming can spare what a group still needs, or remove it from the group', () => {
-  story(`${READ}
+  scenario(`${READ}
     xtrim x maxlen 0 acked => :1
     xtrim x minid 3 delref => :1
     xpending x g => [:1, "3-0", "3-0", [["c", "1"]]]
@@ -114,7 +114,7 @@ test('trimming can spare what a group still needs, or remove it from the group',
 });
 
 test('a stream remembers the messages of a producer for a limited time and number', () => {
-  story(`xadd x idmp p a * f v => "${NOW_MS}-0"
+  scenario(`xadd x idmp p a * f v => "${NOW_MS}-0"
     xadd x idmp p a * f other => "${NOW_MS}-0"
     xadd x idmp q a * f v => "${NOW_MS}-1"
     xadd x idmpauto p * f v g w => "${NOW_MS}-2"

@@ -32,8 +32,8 @@ test('a stream of 100,000 entries is trimmed, and read in the middle, by few of 
   const home = new Home(seededRandom(1), BODY_LIMITS, machine);
   await home.open(CHECKPOINT);
   const runAll = async (lines: readonly string[]): Promise<readonly string[]> => {
-    const groups = lines.map((line) => ({ kind: 'lone' as const, commands: [words(line)] }));
-    const replies = await home.append({ rules: 1, timeMs: NOW_MS, seedHigh: 1, seedLow: 1, groups });
+    const bodies = lines.map((line) => ({ kind: 'lone' as const, commands: [words(line)] }));
+    const replies = await home.append({ featureLevel: 1, timeMs: NOW_MS, seedHigh: 1, seedLow: 1, bodies });
     return (replies as readonly (readonly string[])[]).map(([reply]) => reply!);
   };
   for (let from = 1; from <= ENTRIES; from += ENTRIES_AT_ONCE) {
@@ -52,7 +52,7 @@ test('a stream of 100,000 entries is trimmed, and read in the middle, by few of 
     ['xlen s', ':97999'],
   ];
   for (const [line, reply] of expected) {
-    await home.bag.until(home.checkpointer.round());
+    await home.bag.until(home.checkpointer.runRound());
     home.state.evict(0);
     const before = home.faults;
     assert.deepEqual(await runAll([line]), [reply], line);

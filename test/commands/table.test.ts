@@ -3,61 +3,62 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import {
   commandTable,
-  findRow,
-  gate,
   isLocal,
   isRead,
   isWrite,
+  lookupCommand,
   type Request,
-  refusal,
+  resolveCommand,
+  validateRequest,
 } from '../../src/commands/core/command-table.js';
 import { show, words } from './harness.js';
 
 const all = commandTable.flatMap((row) => [row, ...(row.subcommands ?? [])]);
 
-function refused(line: string): string | undefined {
-  const gated = gate(words(line));
+function rejected(line: string): string | undefined {
+  const gated = resolveCommand(words(line));
   return gated.kind === 'refused' ? show(gated.reply) : undefined;
 }
 
 function keys(line: string): string[] {
   const argv = words(line);
-  const request = gate(argv);
+  const request = resolveCommand(argv);
   assert.ok(request.kind === 'request', line);
   return request.keys.map(String);
 }
 
 test('names are found in any case, subcommands through their container', () => {
-  for (const spelling of ['get', 'GET', 'gEt']) assert.equal(findRow(words(`${spelling} k`))?.name, 'get');
-  assert.equal(findRow(words('CONFIG get x'))?.name, 'config|get');
-  assert.equal(findRow(words('config'))?.name, 'config');
-  assert.equal(findRow(words('command'))?.name, 'command');
-  assert.equal(findRow(words('config bogus')), undefined);
-  assert.equal(findRow(words('config|get x')), undefined);
-  assert.equal(findRow(words('x'.repeat(10_000))), undefined);
-  assert.equal(findRow([Buffer.from('getÉ')]), undefined);
+  for (const spelling of ['get', 'GET', 'gEt'])
+    assert.equal(lookupCommand(words(`${spelling} k`))?.name, 'get');
+  assert.equal(lookupCommand(words('CONFIG get x'))?.name, 'config|get');
+  assert.equal(lookupCommand(words('config'))?.name, 'config');
+  assert.equal(lookupCommand(words('command'))?.name, 'command');
+  assert.equal(lookupCommand(words('config bogus')), undefined);
+  assert.equal(lookupCommand(words('config|get x')), undefined);
+  assert.equal(lookupCommand(words('x'.repeat(10_000))), undefined);
+  assert.equal(lookupCommand([Buffer.from('getÉ')]), undefined);
   for (const word of ['', '\0get', 'get\0', 'ge', 'gett'])
-    assert.equal(findRow([Buffer.from(word)]), undefined);
+    assert.equal(lookupCommand([Buffer.from(word)]), undefined);
 });
 
 test('refusals at the gate are word for word', () => {
-  assert.equal(refused('foo a b'), "-ERR unknown command 'foo', with args beginning with: 'a' 'b' ");
-  assert.equal(refused('foo'), "-ERR unknown command 'foo', with args beginning with: ");
-  assert.equal(refused('config x'), "-ERR unknown subcommand 'x'. Try CONFIG HELP.");
-  assert.equal(refused('get'), "-ERR wrong number of arguments for 'get' command");
-  assert.equal(refused('config get'), "-ERR wrong number of arguments for 'config|get' command");
-  assert.equal(refused('config'), "-ERR wrong number of arguments for 'config' command");
-  assert.equal(refused('get k'), undefined);
+  assert.equal(rejected('foo a b'), "-ERR unknown command 'foo', with args beginning with: 'a' 'b' ");
+  assert.equal(rejected('foo'), "-ERR unknown command 'foo', with args beginning with: ");
+  assert.equal(rejected('config x'), "-ERR unknown subcommand 'x'. Try CONFIG HELP.");
+  assert.equal(rejected('get'), "-ERR wrong number of arguments for 'get' command");
+  assert.equal(rejected('config get'), "-ERR wrong number of arguments for 'config|get' command");
+  assert.equal(rejected('config'), "-ERR wrong number of arguments for 'config' command");
+  assert.equal(rejected('get k'), undefined);
 });
 
 test('a line end in an argument cannot break the reply in two', () => {
-  const reply = gate([Buffer.from('a\r\nb'), Buffer.from('c\nd')]);
+  const reply = resolveCommand([Buffer.from('a\r\nb'), Buffer.from('c\nd')]);
   assert.ok(reply.kind === 'refused');
   assert.equal(show(reply.reply), "-ERR unknown command 'a  b', with args beginning with: 'c d' ");
 });
 
 test('the row refuses before anything runs', () => {
-  const check = (line: string) => refusal(gate(words(line)) as Request);
+  const check = (line: string) => validateRequest(resolveCommand(words(line)) as Request);
   const reply = check('set k v ex 0');
   assert.equal(reply && show(reply), "-ERR invalid expire time in 'set' command");
   assert.equal(check('get k'), undefined);

@@ -2,15 +2,15 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { after, before, test } from 'node:test';
-import { changedUser, NEW_USER } from '../../src/commands/acl/user.js';
+import { applyUserRules, NEW_USER } from '../../src/commands/acl/user.js';
 import { CommandError } from '../../src/commands/core/command-spec.js';
-import { catalogue } from '../../src/commands/core/command-table.js';
+import { commandRegistry } from '../../src/commands/core/command-table.js';
 import type { Reply } from '../../src/resp/reply.js';
-import { words } from '../../src/util/bytes.js';
+import { toArgs } from '../../src/util/bytes.js';
 import { RealRedis } from './real-redis.js';
 
 const tools = {
-  catalogue,
+  registry: commandRegistry,
   sha256: (bytes: Buffer) => createHash('sha256').update(bytes).digest('hex'),
 };
 
@@ -39,7 +39,7 @@ function textsOf(reply: Reply): readonly string[] {
 
 function isTaken(rules: readonly Buffer[]): boolean {
   try {
-    changedUser(NEW_USER, rules, tools);
+    applyUserRules(NEW_USER, rules, tools);
     return true;
   } catch (thrown) {
     if (thrown instanceof CommandError) return false;
@@ -48,19 +48,19 @@ function isTaken(rules: readonly Buffer[]): boolean {
 }
 
 test('rules are taken and refused as by Redis: each of its commands, subcommands and categories, and odd ones', async () => {
-  const commands = textsOf(await redis.send(words('COMMAND', 'LIST')));
-  const categories = textsOf(await redis.send(words('ACL', 'CAT'))).map((name) => `@${name}`);
+  const commands = textsOf(await redis.send(toArgs('COMMAND', 'LIST')));
+  const categories = textsOf(await redis.send(toArgs('ACL', 'CAT'))).map((name) => `@${name}`);
   const inside = await Promise.all(
-    categories.map(async (name) => textsOf(await redis.send(words('ACL', 'CAT', name.slice(1))))),
+    categories.map(async (name) => textsOf(await redis.send(toArgs('ACL', 'CAT', name.slice(1))))),
   );
   const names = [...new Set([...commands, ...categories, ...inside.flat()])];
   assert.ok(names.includes('shutdown') && names.includes('cluster|meet'));
   const rules = [...names.flatMap((name) => [`+${name}`, `-${name}`, `+@all -${name}`]), ...ODD_RULES];
   const wrong: string[] = [];
   for (const rule of rules) {
-    const own = words(...rule.split(' '));
-    await redis.send(words('ACL', 'DELUSER', 'al'));
-    const { kind } = await redis.send([...words('ACL', 'SETUSER', 'al'), ...own]);
+    const own = toArgs(...rule.split(' '));
+    await redis.send(toArgs('ACL', 'DELUSER', 'al'));
+    const { kind } = await redis.send([...toArgs('ACL', 'SETUSER', 'al'), ...own]);
     if (isTaken(own) !== (kind !== 'error'))
       wrong.push(`${rule}: Redis ${kind === 'error' ? 'refuses' : 'takes'} it`);
   }

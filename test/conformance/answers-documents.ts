@@ -3,8 +3,8 @@ import { formatDouble } from '../../src/resp/number.js';
 import type { Reply } from '../../src/resp/reply.js';
 import { FakeSlot } from '../commands/fake-slot.js';
 import { execute } from '../commands/harness.js';
-import { documentStories } from './corpus-documents.js';
-import { expressionStories } from './corpus-expressions.js';
+import { documentScenarios } from './corpus-documents.js';
+import { expressionScenarios } from './corpus-expressions.js';
 
 export interface Verdict {
   readonly command: string;
@@ -13,11 +13,11 @@ export interface Verdict {
 }
 
 export function documentVerdicts(): readonly Verdict[] {
-  return [...documentStories, ...expressionStories].flatMap(({ lines }) => {
+  return [...documentScenarios, ...expressionScenarios].flatMap(({ lines }) => {
     const slot = new FakeSlot(1_700_000_000_000);
     return casesOf(lines).flatMap((one) => {
       const fault = faultOf(slot, one);
-      return one.answer === undefined ? [] : [{ command: one.call.split(' ')[0]!, fault }];
+      return one.reply === undefined ? [] : [{ command: one.call.split(' ')[0]!, fault }];
     });
   });
 }
@@ -26,7 +26,7 @@ interface Case {
   readonly isNewest: boolean;
   readonly call: string;
   /** As JSON, or `!` and words of an error; undefined: it only prepares others. */
-  readonly answer: string | undefined;
+  readonly reply: string | undefined;
 }
 
 function casesOf(lines: string): readonly Case[] {
@@ -34,8 +34,8 @@ function casesOf(lines: string): readonly Case[] {
     .trim()
     .split('\n')
     .map((line) => {
-      const [call, answer] = line.trim().split(' => ') as [string, string | undefined];
-      return { isNewest: call.startsWith('3 '), call: call.replace(/^3 /, ''), answer };
+      const [call, reply] = line.trim().split(' => ') as [string, string | undefined];
+      return { isNewest: call.startsWith('3 '), call: call.replace(/^3 /, ''), reply };
     });
 }
 
@@ -75,16 +75,16 @@ function plain(reply: Reply, isNewest: boolean): unknown {
 }
 
 /** What is wrong; undefined: nothing. */
-function faultOf(slot: FakeSlot, { call, answer, isNewest }: Case): string | undefined {
+function faultOf(slot: FakeSlot, { call, reply, isNewest }: Case): string | undefined {
   let got: string;
   try {
     got = JSON.stringify(plain(execute(slot, wordsOf(call)), isNewest));
   } catch (thrown) {
     got = `! ${(thrown as Error).message}`;
   }
-  if (answer === undefined) return undefined;
-  const isRight = answer.startsWith('!')
-    ? got.startsWith('!') && got.includes(answer.slice(1).trim())
-    : got === JSON.stringify(JSON.parse(answer.replaceAll('·', ' ')));
-  return isRight ? undefined : `${call}\n  wanted ${answer}\n  got    ${got}`;
+  if (reply === undefined) return undefined;
+  const isRight = reply.startsWith('!')
+    ? got.startsWith('!') && got.includes(reply.slice(1).trim())
+    : got === JSON.stringify(JSON.parse(reply.replaceAll('·', ' ')));
+  return isRight ? undefined : `${call}\n  wanted ${reply}\n  got    ${got}`;
 }

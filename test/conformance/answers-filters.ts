@@ -26,11 +26,11 @@ function runLine(slot: WholeSlot, line: string): readonly Verdict[] {
     return [];
   }
   const [, times = '1', isNewer, text = ''] = /^(?:(\d+) )?(3> )?(.*)$/.exec(call)!;
-  const answers = Array.from({ length: Number(times) }, (_, i) =>
+  const replies = Array.from({ length: Number(times) }, (_, i) =>
     plain(ask(slot, words(text.replaceAll('$', String(i))), isNewer === undefined ? 2 : 3)),
   );
   if (wanted === undefined) return [];
-  const wrong = answers.find((found) => difference(found, wanted) !== undefined);
+  const wrong = replies.find((found) => difference(found, wanted) !== undefined);
   const fault = wrong === undefined ? undefined : `${text}\n  wanted ${wanted}\n  got    ${wrong}`;
   return [{ command: text.split(' ')[0]!.toLowerCase(), fault }];
 }

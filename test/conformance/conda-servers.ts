@@ -22,7 +22,7 @@ export type CondaServer = keyof typeof SERVERS;
 
 export async function findServer(
   server: CondaServer,
-): Promise<{ readonly program: string } | { readonly whyMissing: string }> {
+): Promise<{ readonly program: string } | { readonly reasonMissing: string }> {
   const { variable, name, version } = SERVERS[server];
   const given = process.env[variable];
   if (given !== undefined) return { program: given };
@@ -39,8 +39,10 @@ export async function findServer(
     return { program };
   } catch (thrown) {
     const { code, message } = thrown as NodeJS.ErrnoException;
-    const why = code === 'ENOENT' ? 'micromamba is not on PATH' : message.trim().split('\n').at(-1);
-    return { whyMissing: `${variable} is not set, and ${name} ${version} could not be installed: ${why}` };
+    const reason = code === 'ENOENT' ? 'micromamba is not on PATH' : message.trim().split('\n').at(-1);
+    return {
+      reasonMissing: `${variable} is not set, and ${name} ${version} could not be installed: ${reason}`,
+    };
   }
 }
 
@@ -51,7 +53,7 @@ export async function startServer(
   settings: readonly string[] = [],
 ): Promise<RealRedis | undefined> {
   const found = await findServer(server);
-  if ('whyMissing' in found) return void context.skip(found.whyMissing);
+  if ('reasonMissing' in found) return void context.skip(found.reasonMissing);
   const started = await RealRedis.start(settings, found.program);
   context.after(() => started.stop());
   return started;

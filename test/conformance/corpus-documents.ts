@@ -9,7 +9,7 @@
  *
  * A call is split at blanks; `_` is an empty word, and `·` a blank in a word. Each story begins with no keys.
  */
-export interface DocumentStory {
+export interface DocumentScenario {
   readonly title: string;
   readonly lines: string;
 }
@@ -18,7 +18,7 @@ const HARBOUR =
   '{"name":"Lund","berths":[{"ship":"Alma","tons":12.5,"crew":["Ida","Per"]},{"ship":"Odd","tons":40,"crew":[]},{"ship":null,"tons":0}],"open":true,"depth":7}';
 const NESTED = '{"q":1,"in":{"q":"two","in":{"q":[3,4],"r":null}},"list":[{"q":{"s":5}},6]}';
 
-export const documentStories: readonly DocumentStory[] = [
+export const documentScenarios: readonly DocumentScenario[] = [
   {
     title:
       'in RESP3 arithmetic returns an array of numbers for a legacy path too, and JSON.RESP returns doubles',

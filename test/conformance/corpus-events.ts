@@ -1,5 +1,5 @@
 /** Commands whose keyspace events are compared with Redis. */
-import type { Story } from './corpus-redis-8.js';
+import type { Scenario } from './corpus-redis-8.js';
 
 /** Commands that have the same events in Redis 7.0, which Debian has, and in Redis 8. */
 export const COMMON_LINES = `
@@ -32,7 +32,7 @@ export const COMMON_LINES = `
  * `command => events`, as Redis 8.8 sends them; redis-8.long.ts checks them against that server. Each story begins with no keys.
  * PAYLOAD stands for the serialization of a string.
  */
-export const eventStories: readonly Story[] = [
+export const eventScenarios: readonly Scenario[] = [
   {
     title: 'hashes',
     lines: `
@@ -184,7 +184,7 @@ export const eventStories: readonly Story[] = [
 ];
 
 /** Events of commands that conda-forge's Redis lacks. They follow the source of RedisJSON 8.8 and the documentation of Valkey 9. */
-export const unverifiedEventStories: readonly Story[] = [
+export const unverifiedEventScenarios: readonly Scenario[] = [
   {
     title: 'JSON documents',
     lines: `

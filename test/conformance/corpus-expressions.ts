@@ -1,10 +1,10 @@
 /** What Redis 8.8 and 8.10 added to documents: expressions in paths, and narrow fractions; and powers. Written as corpus-documents.ts says. */
-import type { DocumentStory } from './corpus-documents.js';
+import type { DocumentScenario } from './corpus-documents.js';
 
 const SHOP =
   '{"n":6,"half":2.5,"word":"größe","huge":1e308,"max":9223372036854775807,"sizes":[4,1,7],"none":[],"box":{"w":2,"h":3},"wanted":["red","tan"],"goods":[{"id":1,"price":12,"tags":["red"],"name":"cap"},{"id":2,"price":7.5,"tags":["red","blue"],"name":"scarf","sold":false},{"id":3,"price":-3,"tags":[],"name":""}]}';
 
-export const expressionStories: readonly DocumentStory[] = [
+export const expressionScenarios: readonly DocumentScenario[] = [
   {
     title: 'filters compute',
     lines: `

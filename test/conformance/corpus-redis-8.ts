@@ -4,7 +4,7 @@
  *   command => reply            the reply in RESP2
  *   command => reply || older   `older` is the reply to a log entry of feature level 6, as the release of that level gives it
  */
-export interface Story {
+export interface Scenario {
   readonly title: string;
   readonly lines: string;
 }
@@ -15,7 +15,7 @@ export interface Case {
   readonly atLevel6: string;
 }
 
-export function casesOf({ lines }: Story): readonly Case[] {
+export function casesOf({ lines }: Scenario): readonly Case[] {
   return lines
     .trim()
     .split('\n')
@@ -27,7 +27,7 @@ export function casesOf({ lines }: Story): readonly Case[] {
 }
 
 /** Each story begins with no keys. */
-export const replyStories: readonly Story[] = [
+export const replyScenarios: readonly Scenario[] = [
   {
     title: 'hash fields expire before 2^46 ms',
     lines: `

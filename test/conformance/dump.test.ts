@@ -3,10 +3,10 @@
  */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { openPayload, sealPayload } from '../../src/rdb/dump-payload.js';
+import { decodeDumpPayload, encodeDumpPayload } from '../../src/rdb/dump-payload.js';
 import { Input, ShortInput } from '../../src/rdb/input.js';
 import { readValue } from '../../src/rdb/read-value.js';
-import type { Part } from '../../src/rdb/value.js';
+import type { ValuePart } from '../../src/rdb/value.js';
 import { parseDouble } from '../../src/resp/number.js';
 import { type Random, seededRandom } from '../../src/runtime/random.js';
 import { FakeSlot } from '../commands/fake-slot.js';
@@ -161,13 +161,13 @@ test('a stream of Redis 5 is read with the counts that follow from it', async ()
   ];
   await clear();
   for (const line of lines) await pair.both(words(line));
-  const value = openPayload((await dumps()).ours)!.value;
+  const value = decodeDumpPayload((await dumps()).ours)!.value;
   // Without the counters, which stand between the last id and the count of groups, and the group's entries read, which end it.
   const counters = 2 + 2 + 1;
   const end = value.length - 'entries read, pending, consumers'.split(', ').length;
   const groups = end - 2 - 'g'.length - 1 - 1;
   const old = [value.subarray(1, groups - counters), value.subarray(groups, end), value.subarray(end + 1)];
-  await restoreOnBoth(sealPayload([Buffer.of(15), ...old]));
+  await restoreOnBoth(encodeDumpPayload([Buffer.of(15), ...old]));
   await pair.compare(words('xinfo stream copy full'), () => '');
 });
 
@@ -204,7 +204,7 @@ test('what older versions wrote is read as Redis reads it', async () => {
   await clear();
   for (const [type, kind] of OLD) {
     for (let round = 0; round < 8; round++) {
-      await restoreOnBoth(sealPayload([oldValue(type, oldElements(values, kind))]));
+      await restoreOnBoth(encodeDumpPayload([oldValue(type, oldElements(values, kind))]));
       await pair.compare(words(READING[kind]), () => `type ${type}`);
     }
   }
@@ -219,13 +219,13 @@ async function samples(): Promise<Buffer[]> {
       await clear();
       await pair.both(values.command(kind, count));
       const { theirs, ours } = await dumps();
-      found.push(openPayload(theirs)!.value, openPayload(ours)!.value);
+      found.push(decodeDumpPayload(theirs)!.value, decodeDumpPayload(ours)!.value);
     }
   }
   for (const seed of [25, 26, 27]) {
     await makeStream(seed);
     const { theirs, ours } = await dumps();
-    found.push(openPayload(theirs)!.value, openPayload(ours)!.value);
+    found.push(decodeDumpPayload(theirs)!.value, decodeDumpPayload(ours)!.value);
   }
   return found;
 }
@@ -235,9 +235,9 @@ test('a damaged value is refused, or is another value; nothing else happens', as
   const outcomes = new Map<string, number>();
   const seen = await samples();
   for (let round = 0; round < 6000; round++) {
-    const value = damaged(seen[random.below(seen.length)]!, random);
+    const value = corrupt(seen[random.below(seen.length)]!, random);
     const slot = new FakeSlot(1000);
-    const reply = show(execute(slot, [...words('restore k 0'), sealPayload([value])]));
+    const reply = show(execute(slot, [...words('restore k 0'), encodeDumpPayload([value])]));
     assert.equal(slot.contents().length, reply === '+OK' ? 1 : 0, reply);
     outcomes.set(reply, (outcomes.get(reply) ?? 0) + 1);
   }
@@ -250,7 +250,7 @@ test('a damaged value is refused, or is another value; nothing else happens', as
 });
 
 /** Mostly at its beginning, where lengths stand. */
-function damaged(value: Buffer, random: Random): Buffer {
+function corrupt(value: Buffer, random: Random): Buffer {
   const bytes = Buffer.from(value);
   const at = random.below(random.below(2) === 0 ? Math.min(24, bytes.length) : bytes.length);
   switch (random.below(4)) {
@@ -271,12 +271,12 @@ test('a payload with any byte changed has a wrong checksum', async () => {
   await clear();
   await pair.both(words('rpush made a b 1000'));
   const { theirs } = await dumps();
-  const refused = '-ERR DUMP payload version or checksum are wrong';
+  const rejected = '-ERR DUMP payload version or checksum are wrong';
   for (let at = 0; at < theirs.length; at++) {
     const payload = Buffer.from(theirs);
     payload[at]! ^= 1 << (at % 8);
     const replies = await pair.both([...words('restore copy 0'), payload]);
-    assert.deepEqual([show(replies.theirs), show(replies.ours)], [refused, refused], `byte ${at}`);
+    assert.deepEqual([show(replies.theirs), show(replies.ours)], [rejected, rejected], `byte ${at}`);
   }
 });
 
@@ -291,7 +291,7 @@ test('a value whose bytes are still arriving is read part by part, and to the sa
       from = to;
     };
     const next = patient(() => readValue(input), arrive);
-    const parts: Part[] = [];
+    const parts: ValuePart[] = [];
     for (let part = patient(next, arrive); part !== undefined; part = patient(next, arrive)) parts.push(part);
     assert.deepEqual(elementsOf(parts), elementsOf(partsAtOnce(value)));
   }
@@ -308,17 +308,17 @@ function patient<Result>(read: () => Result, arrive: (atLeast: number) => void):
   }
 }
 
-function partsAtOnce(value: Buffer): Part[] {
+function partsAtOnce(value: Buffer): ValuePart[] {
   const next = readValue(new Input(value));
-  const parts: Part[] = [];
+  const parts: ValuePart[] = [];
   for (let part = next(); part !== undefined; part = next()) parts.push(part);
   return parts;
 }
 
-function elementsOf(parts: readonly Part[]): unknown[] {
+function elementsOf(parts: readonly ValuePart[]): unknown[] {
   return parts.flatMap((part): unknown[] => {
     if (part.kind === 'string') return [part.bytes];
-    if (part.kind === 'stream') return [...part.entries, part.rest];
+    if (part.kind === 'stream') return [...part.entries, part.metadata];
     if (part.kind === 'hash') return [...part.fields];
     return part.kind === 'zset' ? [...part.members] : [...part.elements];
   });

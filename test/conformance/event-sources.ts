@@ -3,12 +3,12 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
-import { sealPayload } from '../../src/rdb/dump-payload.js';
+import { encodeDumpPayload } from '../../src/rdb/dump-payload.js';
 import { writeValue } from '../../src/rdb/write-value.js';
 import { ReplyDecoder } from '../../src/resp/decoder.js';
 import type { Reply } from '../../src/resp/reply.js';
 import { stateMachine } from '../../src/scripting/state-machine.js';
-import { EntryRun } from '../../src/slot/apply/entry-execution.js';
+import { EntryExecution } from '../../src/slot/apply/entry-execution.js';
 import { encodeEntry } from '../../src/slot/model/log-entry.js';
 import type { KeyEvent } from '../../src/slot/model/txn.js';
 import { SlotState } from '../../src/slot/state/slot-state.js';
@@ -19,7 +19,7 @@ import type { RealRedis } from './real-redis.js';
 /** Every class of events that Talus has. */
 export const ALL_CLASSES = 'g$lshzxtdn';
 
-const PAYLOAD = sealPayload(writeValue({ kind: 'string', bytes: Buffer.from('1') }));
+const PAYLOAD = encodeDumpPayload(writeValue({ kind: 'string', bytes: Buffer.from('1') }));
 const UNTIL = 'until';
 
 function argvOf(line: string): Argv {
@@ -37,9 +37,15 @@ export class SlotEvents {
 
   /** Applies one entry with these commands, and returns all its events. */
   apply(...lines: readonly string[]): readonly KeyEvent[] {
-    const groups = lines.map((line) => ({ kind: 'lone', commands: [argvOf(line)] }) as const);
-    const data = encodeEntry({ rules: FEATURE_LEVEL, timeMs: this.nowMs, seedHigh: 1, seedLow: 2, groups });
-    const run = new EntryRun(
+    const bodies = lines.map((line) => ({ kind: 'lone', commands: [argvOf(line)] }) as const);
+    const data = encodeEntry({
+      featureLevel: FEATURE_LEVEL,
+      timeMs: this.nowMs,
+      seedHigh: 1,
+      seedLow: 2,
+      bodies,
+    });
+    const run = new EntryExecution(
       this.state,
       stateMachine,
       data,
@@ -48,7 +54,7 @@ export class SlotEvents {
       undefined,
       this.isFollowed,
     );
-    assert.equal(run.go(), undefined);
+    assert.equal(run.resume(), undefined);
     this.expiredFields += run.expiredFields;
     return run.notices.filter((notice) => 'event' in notice);
   }

@@ -97,7 +97,7 @@ class Run {
     const payloads = [theirs![0]!, ours![0]!].map((reply) =>
       reply.kind === 'bulk' ? reply.bytes : undefined,
     );
-    assert.equal(payloads[0] === undefined, payloads[1] === undefined, this.story());
+    assert.equal(payloads[0] === undefined, payloads[1] === undefined, this.scenario());
     if (payloads[0] === undefined || payloads[1] === undefined) return;
     const restore = (payload: Buffer): readonly Step[] => [
       lone([Buffer.from('restore'), to, Buffer.from('0'), payload, Buffer.from('replace')]),
@@ -116,10 +116,10 @@ class Run {
   private compareOne(argv: Argv, theirs: Reply, ours: Reply): void {
     this.done++;
     const alike = this.other instanceof ModelMachine ? assertSame : assertAlike;
-    alike(this.protocol, argv, theirs, ours, () => this.story());
+    alike(this.protocol, argv, theirs, ours, () => this.scenario());
   }
 
-  private story(): string {
+  private scenario(): string {
     return `seed ${this.seed}, command ${this.done}`;
   }
 }

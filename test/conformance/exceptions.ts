@@ -2,16 +2,16 @@
  * Where this project and the Redis at hand may differ, each with its reason. The rows follow Redis 7.4; Debian's is 7.0.15.
  */
 
-import { hashExpiryRows } from '../../src/commands/hashes/field-expiry.js';
-import { jsonRows } from '../../src/commands/json/json.js';
-import { bloomRows } from '../../src/commands/probabilistic/bloom-commands.js';
-import { countMinRows } from '../../src/commands/probabilistic/count-min-commands.js';
-import { cuckooRows } from '../../src/commands/probabilistic/cuckoo-commands.js';
-import { digestRows } from '../../src/commands/probabilistic/tdigest-commands.js';
-import { topRows } from '../../src/commands/probabilistic/topk-commands.js';
-import { streamDeleteRows } from '../../src/commands/streams/delete.js';
-import { streamIdempotenceRows } from '../../src/commands/streams/idempotence.js';
-import { streamNackRows } from '../../src/commands/streams/nack.js';
+import { hashExpiryCommands } from '../../src/commands/hashes/field-expiry.js';
+import { jsonCommands } from '../../src/commands/json/json.js';
+import { bloomCommands } from '../../src/commands/probabilistic/bloom-commands.js';
+import { countMinCommands } from '../../src/commands/probabilistic/count-min-commands.js';
+import { cuckooCommands } from '../../src/commands/probabilistic/cuckoo-commands.js';
+import { tdigestCommands } from '../../src/commands/probabilistic/tdigest-commands.js';
+import { topKCommands } from '../../src/commands/probabilistic/topk-commands.js';
+import { streamDeleteCommands } from '../../src/commands/streams/delete.js';
+import { streamIdempotenceCommands } from '../../src/commands/streams/idempotence.js';
+import { streamNackCommands } from '../../src/commands/streams/nack.js';
 
 const NEWER = 'came with Redis 7.2';
 /** Lines of the corpus, by how they begin. They run on both sides all the same. */
@@ -52,13 +52,16 @@ export const rowExceptions: ReadonlyMap<string, string> = new Map([
   ...['delifeq', 'delex', 'digest', 'msetex', 'increx'].map(
     (name) => [name, 'of Redis 8 or Valkey 9'] as const,
   ),
-  ...[...hashExpiryRows, ...streamDeleteRows, ...streamNackRows, ...streamIdempotenceRows].map(
-    ({ name }) => [name, 'of Redis 7.4 or 8'] as const,
-  ),
-  ...[...bloomRows, ...cuckooRows, ...countMinRows, ...topRows, ...digestRows].map(
+  ...[
+    ...hashExpiryCommands,
+    ...streamDeleteCommands,
+    ...streamNackCommands,
+    ...streamIdempotenceCommands,
+  ].map(({ name }) => [name, 'of Redis 7.4 or 8'] as const),
+  ...[...bloomCommands, ...cuckooCommands, ...countMinCommands, ...topKCommands, ...tdigestCommands].map(
     ({ name }) => [name, 'of Redis 8'] as const,
   ),
-  ...jsonRows.map(({ name }) => [name, 'of Redis 8; see documents.test.ts'] as const),
+  ...jsonCommands.map(({ name }) => [name, 'of Redis 8; see documents.test.ts'] as const),
   ...['hotkeys', 'hotkeys|get', 'hotkeys|help', 'hotkeys|reset', 'hotkeys|start', 'hotkeys|stop'].map(
     (name) => [name, 'of Redis 8'] as const,
   ),

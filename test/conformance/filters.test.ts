@@ -38,9 +38,15 @@ test('a large filter takes no room before it is used, and finds what it has when
   const home = new Home(seededRandom(1), undefined, onTheWire(2));
   await home.open();
   const write = async (...lines: string[]): Promise<string> => {
-    const groups = [{ kind: 'lone', commands: lines.map(words) }] as const;
-    const [replies] = await home.append({ rules: FEATURE_LEVEL, timeMs: 1, seedHigh: 1, seedLow: 1, groups });
-    await home.bag.until(home.checkpointer.round());
+    const bodies = [{ kind: 'lone', commands: lines.map(words) }] as const;
+    const [replies] = await home.append({
+      featureLevel: FEATURE_LEVEL,
+      timeMs: 1,
+      seedHigh: 1,
+      seedLow: 1,
+      bodies,
+    });
+    await home.bag.until(home.checkpointer.runRound());
     home.state.evict(0);
     return replies!.join('');
   };

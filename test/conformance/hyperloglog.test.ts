@@ -35,17 +35,17 @@ test('counts are the same at all sizes, and values travel both ways', async () =
 });
 
 /** What one of the two has made is set in the other, and counts there as it did here. */
-async function valuesTravel(story: string): Promise<void> {
+async function valuesTravel(scenario: string): Promise<void> {
   const { theirs, ours } = await pair.both(words('get h'));
   if (theirs.kind !== 'bulk' || ours.kind !== 'bulk') return;
-  const set = (name: string, value: Buffer) => pair.compare([...words(`set ${name}`), value], () => story);
+  const set = (name: string, value: Buffer) => pair.compare([...words(`set ${name}`), value], () => scenario);
   await set('theirs', theirs.bytes);
   await set('ours', ours.bytes);
   const counts = await Promise.all(
     ['h', 'theirs', 'ours'].map((name) => pair.both(words(`pfcount ${name}`))),
   );
   const told = new Set(counts.flatMap((both) => [show(both.theirs), show(both.ours)]));
-  assert.equal(told.size, 1, `${story}: ${[...told]}`);
+  assert.equal(told.size, 1, `${scenario}: ${[...told]}`);
 }
 
 test('merges count alike, of sparse and dense ones', async () => {

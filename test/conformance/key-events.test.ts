@@ -1,14 +1,14 @@
 /** Keyspace events have the names and the order that they have in Redis. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { commandTable, findRow, isWrite } from '../../src/commands/core/command-table.js';
+import { commandTable, isWrite, lookupCommand } from '../../src/commands/core/command-table.js';
 import { words } from '../commands/harness.js';
-import { COMMON_LINES, eventStories, unverifiedEventStories } from './corpus-events.js';
+import { COMMON_LINES, eventScenarios, unverifiedEventScenarios } from './corpus-events.js';
 import { casesOf } from './corpus-redis-8.js';
 import { differingEvents, SlotEvents } from './event-sources.js';
 import { RealRedis } from './real-redis.js';
 
-const stories = [...eventStories, ...unverifiedEventStories];
+const scenarios = [...eventScenarios, ...unverifiedEventScenarios];
 
 test('events have the names and the order that they have in Redis', async (context) => {
   const redis = await RealRedis.start();
@@ -16,10 +16,10 @@ test('events have the names and the order that they have in Redis', async (conte
   assert.deepEqual(await differingEvents(redis, COMMON_LINES), []);
 });
 
-for (const story of stories) {
-  test(`events of Redis 8: ${story.title}`, () => {
+for (const scenario of scenarios) {
+  test(`events of Redis 8: ${scenario.title}`, () => {
     const slot = new SlotEvents();
-    for (const { line, expected } of casesOf(story)) assert.equal(slot.of(line), expected, line);
+    for (const { line, expected } of casesOf(scenario)) assert.equal(slot.of(line), expected, line);
   });
 }
 
@@ -29,8 +29,8 @@ const OTHER_GROUPS = ['bloom', 'cuckoo', 'cms', 'topk', 'tdigest', 'scripting', 
 const OTHER_COMMANDS = ['move', 'swapdb'];
 
 test('the events of every write command are compared with Redis', () => {
-  const lines = [...COMMON_LINES, ...stories.flatMap(casesOf).map(({ line }) => line)];
-  const compared = new Set([...lines.map((line) => findRow(words(line))?.name), ...OTHER_COMMANDS]);
+  const lines = [...COMMON_LINES, ...scenarios.flatMap(casesOf).map(({ line }) => line)];
+  const compared = new Set([...lines.map((line) => lookupCommand(words(line))?.name), ...OTHER_COMMANDS]);
   const missing = commandTable
     .flatMap((row) => row.subcommands ?? [row])
     .filter((row) => isWrite(row) && !OTHER_GROUPS.includes(row.group) && !compared.has(row.name));

@@ -39,8 +39,14 @@ class Sides {
 
   async compare(...words: string[]): Promise<void> {
     const argv = words.map((word) => Buffer.from(word, 'latin1'));
-    const groups = [{ kind: 'lone' as const, commands: [argv] }];
-    const replies = await this.home.append({ rules: 1, timeMs: 1000, seedHigh: 1, seedLow: 1, groups });
+    const bodies = [{ kind: 'lone' as const, commands: [argv] }];
+    const replies = await this.home.append({
+      featureLevel: 1,
+      timeMs: 1000,
+      seedHigh: 1,
+      seedLow: 1,
+      bodies,
+    });
     const expected = show(await redis.send(argv));
     const line = words.map((word) => (word.length > 40 ? `<${word.length} bytes>` : word)).join(' ');
     assert.ok(replies[0]![0] === expected, `${line}: ${shorten(replies[0]![0]!)}, not ${shorten(expected)}`);
@@ -48,7 +54,7 @@ class Sides {
 
   /** All is written and nothing is in memory. */
   async cool(): Promise<void> {
-    await this.home.bag.until(this.home.checkpointer.round());
+    await this.home.bag.until(this.home.checkpointer.runRound());
     this.home.state.evict(0);
   }
 }

@@ -5,7 +5,7 @@
  * RESP3 that is the shape as well: a map is no array, a score no string. Answers that hold a clock may differ by the time between the two calls; lists of keys have no order to agree on.
  */
 import assert from 'node:assert/strict';
-import { gate, isLocal, refusal } from '../../src/commands/core/command-table.js';
+import { isLocal, resolveCommand, validateRequest } from '../../src/commands/core/command-table.js';
 import { runLocal } from '../../src/commands/server/local.js';
 import { ReplyDecoder } from '../../src/resp/decoder.js';
 import { encodeReply, type Protocol } from '../../src/resp/encoder.js';
@@ -46,14 +46,14 @@ const DOUBLES = /^b?z/;
 
 /** Who answers what needs a slot. */
 export interface OwnSlot {
-  answer(argv: Argv, nowMs: number): Reply | Promise<Reply>;
+  reply(argv: Argv, nowMs: number): Reply | Promise<Reply>;
 }
 
 /** Whole values in memory. */
 function plainSlot(): OwnSlot {
   const slot = new FakeSlot(0);
   return {
-    answer(argv, nowMs) {
+    reply(argv, nowMs) {
       slot.nowMs = nowMs;
       return execute(slot, argv);
     },
@@ -87,9 +87,9 @@ export class Pair {
   }
 
   /** Runs the command on both and fails unless they answer alike. `story` goes into the message. */
-  async compare(argv: Argv, story: () => string): Promise<void> {
+  async compare(argv: Argv, scenario: () => string): Promise<void> {
     const { theirs, ours } = await this.both(argv);
-    assertAlike(this.session.protocol, argv, theirs, ours, story);
+    assertAlike(this.session.protocol, argv, theirs, ours, scenario);
   }
 
   async both(argv: Argv): Promise<{ readonly theirs: Reply; readonly ours: Reply }> {
@@ -102,14 +102,14 @@ export class Pair {
   }
 
   async ours(argv: Argv): Promise<Reply> {
-    const reply = await this.answer(argv);
+    const reply = await this.reply(argv);
     return overTheWire(reply, this.session.protocol);
   }
 
-  private answer(argv: Argv): Reply | Promise<Reply> {
-    const gated = gate(argv);
-    if (gated.kind === 'refused' || !isLocal(gated.row)) return this.slot.answer(argv, Date.now());
-    return refusal(gated) ?? runLocal(gated.row, this.session, argv);
+  private reply(argv: Argv): Reply | Promise<Reply> {
+    const gated = resolveCommand(argv);
+    if (gated.kind === 'refused' || !isLocal(gated.spec)) return this.slot.reply(argv, Date.now());
+    return validateRequest(gated) ?? runLocal(gated.spec, this.session, argv);
   }
 }
 
@@ -119,9 +119,9 @@ export function assertAlike(
   argv: Argv,
   theirs: Reply,
   ours: Reply,
-  story: () => string,
+  scenario: () => string,
 ): void {
-  if (!withinSlack(nameOf(argv), theirs, ours)) assertSame(protocol, argv, theirs, ours, story);
+  if (!withinSlack(nameOf(argv), theirs, ours)) assertSame(protocol, argv, theirs, ours, scenario);
 }
 
 function nameOf(argv: Argv): string {
@@ -134,14 +134,14 @@ export function assertSame(
   argv: Argv,
   theirs: Reply,
   ours: Reply,
-  story: () => string,
+  scenario: () => string,
 ): void {
   const name = nameOf(argv);
   const showOne = protocol === 3 ? showShape : show;
   const expected = showOne(comparable(name, theirs));
-  const answered = showOne(comparable(name, ours));
-  if (answered === expected) return;
-  assert.equal(answered, expected, `${argv.map((word) => word.toString('latin1')).join(' ')}\n${story()}`);
+  const replied = showOne(comparable(name, ours));
+  if (replied === expected) return;
+  assert.equal(replied, expected, `${argv.map((word) => word.toString('latin1')).join(' ')}\n${scenario()}`);
 }
 
 const writer = new ReplyWriter();

@@ -5,7 +5,7 @@
 import { type Random, seededRandom } from '../../src/runtime/random.js';
 
 type Line = readonly string[];
-type Make = (dice: DocumentDice) => Line;
+type Make = (rng: DocumentRng) => Line;
 
 const KEYS = ['j:0', 'j:0', 'j:0', 'j:1', '{j:0}2'];
 const NAMES = ['a', 'b', 'long', 'list', 'ü', '0'];
@@ -24,7 +24,7 @@ const FILTERS = [
 /** What makes a projection of a path. */
 const ENDINGS = ['~', '.length()', '.sum()', '.last()', '.append($.a)', ' * 2.5'];
 
-class DocumentDice {
+class DocumentRng {
   constructor(private readonly random: Random) {}
 
   below(bound: number): number {
@@ -78,10 +78,10 @@ class DocumentDice {
   }
 }
 
-const set: Make = (dice) => {
-  const isWhole = dice.below(5) === 0;
-  const only = dice.below(6) === 0 ? [dice.pick(['nx', 'xx'])] : [];
-  return ['json.set', dice.key(), isWhole ? '$' : dice.path(), dice.value(), ...only];
+const set: Make = (rng) => {
+  const isWhole = rng.below(5) === 0;
+  const only = rng.below(6) === 0 ? [rng.pick(['nx', 'xx'])] : [];
+  return ['json.set', rng.key(), isWhole ? '$' : rng.path(), rng.value(), ...only];
 };
 
 const MAKES: readonly Make[] = [
@@ -89,42 +89,38 @@ const MAKES: readonly Make[] = [
   set,
   set,
   set,
-  (dice) => ['json.mset', dice.key(), '$', dice.value(), dice.key(), dice.path(), dice.value()],
-  (dice) => ['json.merge', dice.key(), dice.path(), dice.value()],
-  (dice) => [dice.pick(['json.del', 'json.forget']), dice.key(), `$${dice.step()}${dice.step()}`],
-  (dice) => ['json.clear', dice.key(), dice.path()],
-  (dice) => ['json.arrappend', dice.key(), dice.path(), dice.value(), dice.value()],
-  (dice) => ['json.arrinsert', dice.key(), dice.path(), String(dice.below(4) - 1), dice.value()],
-  (dice) => ['json.arrpop', dice.key(), dice.path(), String(dice.below(5) - 2)],
-  (dice) => ['json.arrtrim', dice.key(), dice.path(), String(dice.below(3)), String(dice.below(9) - 2)],
-  (dice) => ['json.numincrby', dice.key(), dice.path(), dice.pick(NUMBERS)],
-  (dice) => ['json.numpowby', dice.key(), dice.path(), dice.pick(NUMBERS)],
-  (dice) => ['json.get', dice.key(), `$${dice.step()}${dice.pick(ENDINGS)}`],
-  (dice) => ['json.set', dice.key(), dice.path(), '[0.123456,2049.5]', 'fpha', dice.pick(['fp16', 'bf16'])],
-  (dice) => ['json.nummultby', dice.key(), dice.path(), dice.pick(NUMBERS)],
-  (dice) => ['json.strappend', dice.key(), dice.path(), JSON.stringify('x'.repeat(dice.below(300)))],
-  (dice) => ['json.toggle', dice.key(), dice.path()],
-  (dice) => ['json.get', dice.key(), dice.path()],
-  (dice) => ['json.get', dice.key(), 'indent', ' ', dice.path(), dice.path()],
-  (dice) => ['json.mget', ...new Set(KEYS), dice.path()],
-  (dice) => ['json.type', dice.key(), dice.path()],
-  (dice) => ['json.arrindex', dice.key(), dice.path(), dice.value(2)],
-  (dice) => [
-    dice.pick(['json.arrlen', 'json.objlen', 'json.strlen', 'json.objkeys']),
-    dice.key(),
-    dice.path(),
-  ],
-  (dice) => ['json.resp', dice.key(), dice.path()],
-  (dice) => ['json.debug', 'memory', dice.key()],
+  (rng) => ['json.mset', rng.key(), '$', rng.value(), rng.key(), rng.path(), rng.value()],
+  (rng) => ['json.merge', rng.key(), rng.path(), rng.value()],
+  (rng) => [rng.pick(['json.del', 'json.forget']), rng.key(), `$${rng.step()}${rng.step()}`],
+  (rng) => ['json.clear', rng.key(), rng.path()],
+  (rng) => ['json.arrappend', rng.key(), rng.path(), rng.value(), rng.value()],
+  (rng) => ['json.arrinsert', rng.key(), rng.path(), String(rng.below(4) - 1), rng.value()],
+  (rng) => ['json.arrpop', rng.key(), rng.path(), String(rng.below(5) - 2)],
+  (rng) => ['json.arrtrim', rng.key(), rng.path(), String(rng.below(3)), String(rng.below(9) - 2)],
+  (rng) => ['json.numincrby', rng.key(), rng.path(), rng.pick(NUMBERS)],
+  (rng) => ['json.numpowby', rng.key(), rng.path(), rng.pick(NUMBERS)],
+  (rng) => ['json.get', rng.key(), `$${rng.step()}${rng.pick(ENDINGS)}`],
+  (rng) => ['json.set', rng.key(), rng.path(), '[0.123456,2049.5]', 'fpha', rng.pick(['fp16', 'bf16'])],
+  (rng) => ['json.nummultby', rng.key(), rng.path(), rng.pick(NUMBERS)],
+  (rng) => ['json.strappend', rng.key(), rng.path(), JSON.stringify('x'.repeat(rng.below(300)))],
+  (rng) => ['json.toggle', rng.key(), rng.path()],
+  (rng) => ['json.get', rng.key(), rng.path()],
+  (rng) => ['json.get', rng.key(), 'indent', ' ', rng.path(), rng.path()],
+  (rng) => ['json.mget', ...new Set(KEYS), rng.path()],
+  (rng) => ['json.type', rng.key(), rng.path()],
+  (rng) => ['json.arrindex', rng.key(), rng.path(), rng.value(2)],
+  (rng) => [rng.pick(['json.arrlen', 'json.objlen', 'json.strlen', 'json.objkeys']), rng.key(), rng.path()],
+  (rng) => ['json.resp', rng.key(), rng.path()],
+  (rng) => ['json.debug', 'memory', rng.key()],
   () => ['copy', 'j:0', '{j:0}2', 'replace'],
   () => ['rename', '{j:0}2', 'j:0'],
-  (dice) => ['expire', dice.key(), '1000'],
+  (rng) => ['expire', rng.key(), '1000'],
 ];
 
 export function* randomDocuments(seed: number, count: number): Generator<Buffer[], void> {
-  const dice = new DocumentDice(seededRandom(seed, 11));
+  const rng = new DocumentRng(seededRandom(seed, 11));
   for (let made = 0; made < count; made++)
-    yield dice
-      .pick(MAKES)(dice)
+    yield rng
+      .pick(MAKES)(rng)
       .map((word) => Buffer.from(word));
 }

@@ -8,7 +8,7 @@
 import { type Random, seededRandom } from '../../src/runtime/random.js';
 
 type Line = readonly string[];
-type Make = (dice: StreamDice) => readonly Line[];
+type Make = (rng: StreamRng) => readonly Line[];
 
 const KEYS = ['x', 'x', 'x', 'x', 'x', 'x', 'y'];
 const GROUPS = ['g', 'g', 'g', 'group two'];
@@ -18,7 +18,7 @@ const ODD_IDS = ['-', '+', '0', 'x', '(', '18446744073709551615', '1-*', '$', '>
 /** Ids asked for are mostly as young as this. */
 const RECENT = 25;
 
-class StreamDice {
+class StreamRng {
   private newest = 1;
   private readonly added = ['1'];
 
@@ -83,53 +83,53 @@ function makeConsumers(key: string, group: string): readonly Line[] {
   return CONSUMERS.map((consumer) => ['xgroup', 'createconsumer', key, group, consumer]);
 }
 
-const add: Make = (dice) => [
-  ['xadd', dice.key(), dice.newId(), ...dice.some(() => dice.pick(WORDS)).flatMap((word) => [word, word])],
+const add: Make = (rng) => [
+  ['xadd', rng.key(), rng.newId(), ...rng.some(() => rng.pick(WORDS)).flatMap((word) => [word, word])],
 ];
 
-const addTrimmed: Make = (dice) => {
-  const trim = dice.pick([
-    ['maxlen', dice.pick(['3', '15', '30'])],
-    ['minid', dice.id()],
+const addTrimmed: Make = (rng) => {
+  const trim = rng.pick([
+    ['maxlen', rng.pick(['3', '15', '30'])],
+    ['minid', rng.id()],
   ]);
-  return [['xadd', dice.key(), ...dice.maybe('nomkstream'), ...trim, dice.newId(), 'a', 'b']];
+  return [['xadd', rng.key(), ...rng.maybe('nomkstream'), ...trim, rng.newId(), 'a', 'b']];
 };
 
-const createGroup: Make = (dice) => {
-  const [key, group] = [dice.key(), dice.group()];
-  const from = dice.pick(['0', '0', '$', dice.id()]);
+const createGroup: Make = (rng) => {
+  const [key, group] = [rng.key(), rng.group()];
+  const from = rng.pick(['0', '0', '$', rng.id()]);
   return [['xgroup', 'create', key, group, from, 'mkstream'], ...makeConsumers(key, group)];
 };
 
-const deleteConsumer: Make = (dice) => {
-  const [key, group] = [dice.key(), dice.group()];
-  return [['xgroup', 'delconsumer', key, group, dice.consumer()], ...makeConsumers(key, group)];
+const deleteConsumer: Make = (rng) => {
+  const [key, group] = [rng.key(), rng.group()];
+  return [['xgroup', 'delconsumer', key, group, rng.consumer()], ...makeConsumers(key, group)];
 };
 
-const readGroup: Make = (dice) => {
-  const who = ['group', dice.group(), dice.consumer()];
-  const after = dice.isOne(3) ? dice.after() : '>';
-  const noack = dice.isOne(6) ? ['noack'] : [];
-  return [['xreadgroup', ...who, ...dice.count(), ...noack, 'streams', dice.key(), after]];
+const readGroup: Make = (rng) => {
+  const who = ['group', rng.group(), rng.consumer()];
+  const after = rng.isOne(3) ? rng.after() : '>';
+  const noack = rng.isOne(6) ? ['noack'] : [];
+  return [['xreadgroup', ...who, ...rng.count(), ...noack, 'streams', rng.key(), after]];
 };
 
-const claim: Make = (dice) => {
-  const options = [dice.maybe('force'), dice.maybe('justid'), dice.maybe('retrycount', '4')].flat();
-  const idle = dice.pick(['0', '0', '0', '1000000']);
-  const ids = dice.some(() => dice.id());
-  return [['xclaim', dice.key(), dice.group(), dice.consumer(), idle, ...ids, ...options]];
+const claim: Make = (rng) => {
+  const options = [rng.maybe('force'), rng.maybe('justid'), rng.maybe('retrycount', '4')].flat();
+  const idle = rng.pick(['0', '0', '0', '1000000']);
+  const ids = rng.some(() => rng.id());
+  return [['xclaim', rng.key(), rng.group(), rng.consumer(), idle, ...ids, ...options]];
 };
 
-const autoclaim: Make = (dice) => [
+const autoclaim: Make = (rng) => [
   [
     'xautoclaim',
-    dice.key(),
-    dice.group(),
-    dice.consumer(),
-    dice.pick(['0', '0', '1000000']),
-    dice.bound(),
-    ...dice.count(),
-    ...dice.maybe('justid'),
+    rng.key(),
+    rng.group(),
+    rng.consumer(),
+    rng.pick(['0', '0', '1000000']),
+    rng.bound(),
+    ...rng.count(),
+    ...rng.maybe('justid'),
   ],
 ];
 
@@ -147,49 +147,49 @@ const MAKERS: readonly Make[] = [
   readGroup,
   claim,
   autoclaim,
-  (dice) => [['xack', dice.key(), dice.group(), ...dice.some(() => dice.id())]],
-  (dice) => [['xack', dice.key(), dice.group(), ...dice.some(() => dice.id())]],
-  (dice) => [['xdel', dice.key(), ...dice.some(() => dice.id())]],
-  (dice) => [
+  (rng) => [['xack', rng.key(), rng.group(), ...rng.some(() => rng.id())]],
+  (rng) => [['xack', rng.key(), rng.group(), ...rng.some(() => rng.id())]],
+  (rng) => [['xdel', rng.key(), ...rng.some(() => rng.id())]],
+  (rng) => [
     [
       'xtrim',
-      dice.key(),
-      ...dice.pick([
+      rng.key(),
+      ...rng.pick([
         ['maxlen', '20'],
         ['maxlen', '10'],
-        ['minid', dice.id()],
+        ['minid', rng.id()],
       ]),
     ],
   ],
-  (dice) => [['xrange', dice.key(), dice.bound(), dice.bound(), ...dice.count()]],
-  (dice) => [['xrevrange', dice.key(), dice.bound(), dice.bound(), ...dice.count()]],
-  (dice) => [['xread', ...dice.count(), 'streams', dice.key(), dice.key(), dice.after(), dice.after()]],
-  (dice) => [['xlen', dice.key()]],
-  (dice) => [['xpending', dice.key(), dice.group()]],
-  (dice) => [
-    ['xpending', dice.key(), dice.group(), dice.bound(), dice.bound(), '5', ...dice.maybe(dice.consumer())],
+  (rng) => [['xrange', rng.key(), rng.bound(), rng.bound(), ...rng.count()]],
+  (rng) => [['xrevrange', rng.key(), rng.bound(), rng.bound(), ...rng.count()]],
+  (rng) => [['xread', ...rng.count(), 'streams', rng.key(), rng.key(), rng.after(), rng.after()]],
+  (rng) => [['xlen', rng.key()]],
+  (rng) => [['xpending', rng.key(), rng.group()]],
+  (rng) => [
+    ['xpending', rng.key(), rng.group(), rng.bound(), rng.bound(), '5', ...rng.maybe(rng.consumer())],
   ],
-  (dice) => [['xinfo', 'stream', dice.key(), ...dice.maybe('full')]],
-  (dice) => [['xinfo', 'groups', dice.key()]],
-  (dice) => [['xinfo', 'consumers', dice.key(), dice.group()]],
-  (dice) => [['xgroup', 'setid', dice.key(), dice.group(), dice.pick(['$', '0', dice.id()])]],
+  (rng) => [['xinfo', 'stream', rng.key(), ...rng.maybe('full')]],
+  (rng) => [['xinfo', 'groups', rng.key()]],
+  (rng) => [['xinfo', 'consumers', rng.key(), rng.group()]],
+  (rng) => [['xgroup', 'setid', rng.key(), rng.group(), rng.pick(['$', '0', rng.id()])]],
 ];
 
 /** Seldom: they end much. */
 const ENDINGS: readonly Make[] = [
   deleteConsumer,
   deleteConsumer,
-  (dice) => [['xgroup', 'destroy', dice.key(), dice.group()]],
-  (dice) => [[dice.pick(['copy', 'rename']), dice.key(), dice.key()]],
-  (dice) => [['del', dice.key()]],
-  (dice) => [['xtrim', dice.key(), 'maxlen', '0']],
+  (rng) => [['xgroup', 'destroy', rng.key(), rng.group()]],
+  (rng) => [[rng.pick(['copy', 'rename']), rng.key(), rng.key()]],
+  (rng) => [['del', rng.key()]],
+  (rng) => [['xtrim', rng.key(), 'maxlen', '0']],
 ];
 
 /** About `count` of them: some come in a row. */
 export function* randomStreams(seed: number, count: number): Generator<Buffer[]> {
-  const dice = new StreamDice(seededRandom(seed));
+  const rng = new StreamRng(seededRandom(seed));
   for (let made = 0; made < count; made++) {
-    const make = dice.pick(dice.isOne(30) ? ENDINGS : MAKERS);
-    for (const line of make(dice)) yield line.map((word) => Buffer.from(word, 'latin1'));
+    const make = rng.pick(rng.isOne(30) ? ENDINGS : MAKERS);
+    for (const line of make(rng)) yield line.map((word) => Buffer.from(word, 'latin1'));
   }
 }

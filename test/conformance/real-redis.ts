@@ -31,7 +31,7 @@ export class RealRedis {
   private constructor(
     readonly port: number,
     private readonly process: ChildProcess,
-    private readonly folder: string,
+    private readonly directory: string,
     private readonly socket: Socket,
   ) {
     socket.on('data', (chunk) => this.received(chunk));
@@ -43,12 +43,22 @@ export class RealRedis {
     program = requireDebian('redis-server'),
   ): Promise<RealRedis> {
     const port = await freePort();
-    const folder = mkdtempSync(join(tmpdir(), 'talus-conformance-'));
-    const options = ['--port', String(port), '--bind', '127.0.0.1', '--save', '', '--dir', folder, ...more];
+    const directory = mkdtempSync(join(tmpdir(), 'talus-conformance-'));
+    const options = [
+      '--port',
+      String(port),
+      '--bind',
+      '127.0.0.1',
+      '--save',
+      '',
+      '--dir',
+      directory,
+      ...more,
+    ];
     const child = spawn(program, options, { stdio: 'ignore' });
     endWithThisProcess(child);
     try {
-      return new RealRedis(port, child, folder, await connected(port));
+      return new RealRedis(port, child, directory, await connected(port));
     } catch (thrown) {
       child.kill('SIGKILL');
       throw thrown;
@@ -78,7 +88,7 @@ export class RealRedis {
     const exited = once(this.process, 'exit');
     this.process.kill('SIGTERM');
     await exited;
-    rmSync(this.folder, { recursive: true, force: true });
+    rmSync(this.directory, { recursive: true, force: true });
   }
 
   private received(chunk: Buffer): void {

@@ -6,31 +6,35 @@ import { seededRandom } from '../../src/runtime/random.js';
 import { FakeSlot } from '../commands/fake-slot.js';
 import { execute, show, words } from '../commands/harness.js';
 import { findServer } from './conda-servers.js';
-import { COMMON_LINES, eventStories } from './corpus-events.js';
-import { casesOf, replyStories } from './corpus-redis-8.js';
+import { COMMON_LINES, eventScenarios } from './corpus-events.js';
+import { casesOf, replyScenarios } from './corpus-redis-8.js';
 import { ALL_CLASSES, differingEvents, RedisEvents } from './event-sources.js';
 import { overTheWire } from './pair.js';
 import { RealRedis } from './real-redis.js';
 
 const server = await findServer('redis-8');
-const skip = 'whyMissing' in server && server.whyMissing;
+const skip = 'reasonMissing' in server && server.reasonMissing;
 const redis = ('program' in server ? await RealRedis.start([], server.program) : undefined)!;
 after(() => redis?.stop());
 
 const ours = (slot: FakeSlot, line: string): Reply => overTheWire(execute(slot, words(line)), 2);
 
 test('Redis 8 gives the recorded replies', { skip }, async () => {
-  for (const story of replyStories) {
+  for (const scenario of replyScenarios) {
     await redis.send(words('flushall'));
-    for (const { line, expected } of casesOf(story))
+    for (const { line, expected } of casesOf(scenario))
       assert.equal(show(await redis.send(words(line))), expected, line);
   }
 });
 
 test('every event has the name, the order and the class that it has in Redis 8', { skip }, async () => {
-  const stories = [COMMON_LINES, ...eventStories.map((story) => casesOf(story).map(({ line }) => line))];
+  const scenarios = [
+    COMMON_LINES,
+    ...eventScenarios.map((scenario) => casesOf(scenario).map(({ line }) => line)),
+  ];
   for (const classes of [ALL_CLASSES, ...ALL_CLASSES])
-    for (const lines of stories) assert.deepEqual(await differingEvents(redis, lines, classes), [], classes);
+    for (const lines of scenarios)
+      assert.deepEqual(await differingEvents(redis, lines, classes), [], classes);
 });
 
 test('Redis 8 sends hexpired for an expired field, and del with the last one', { skip }, async (context) => {

@@ -5,24 +5,24 @@ import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import { stateMachine } from '../../src/scripting/state-machine.js';
 import { FakeSlot } from '../commands/fake-slot.js';
 import { show, words } from '../commands/harness.js';
-import { casesOf, replyStories } from './corpus-redis-8.js';
+import { casesOf, replyScenarios } from './corpus-redis-8.js';
 import { overTheWire } from './pair.js';
 
 /** Runs a command as part of a log entry of this level, as a transaction does with reads too, and shows the reply in RESP2. */
-function applyAt(rules: number, slot: FakeSlot, command: string | readonly string[]): string {
+function applyAt(featureLevel: number, slot: FakeSlot, command: string | readonly string[]): string {
   const argv = typeof command === 'string' ? words(command) : command.map((word) => Buffer.from(word));
   const txn = slot.begin();
-  const { reply, failed } = stateMachine.apply(txn, argv, { ...slot.context(), rules });
+  const { reply, failed } = stateMachine.apply(txn, argv, { ...slot.context(), featureLevel });
   if (!failed) slot.commit(txn);
   return show(overTheWire(reply, 2));
 }
 
 const newSlot = (): FakeSlot => new FakeSlot(1_800_000_000_000);
 
-for (const story of replyStories) {
-  test(story.title, () => {
+for (const scenario of replyScenarios) {
+  test(scenario.title, () => {
     const [current, older] = [newSlot(), newSlot()];
-    for (const { line, expected, atLevel6 } of casesOf(story)) {
+    for (const { line, expected, atLevel6 } of casesOf(scenario)) {
       assert.equal(applyAt(FEATURE_LEVEL, current, line), expected, line);
       assert.equal(applyAt(6, older, line), atLevel6, `${line}, at level 6`);
     }

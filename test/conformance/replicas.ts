@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
-import { gate, isRead } from '../../src/commands/core/command-table.js';
+import { isRead, resolveCommand } from '../../src/commands/core/command-table.js';
 import { ReplyDecoder } from '../../src/resp/decoder.js';
 import { encodeReply, type Protocol } from '../../src/resp/encoder.js';
 import type { Reply } from '../../src/resp/reply.js';
@@ -58,8 +58,8 @@ export class Replicas implements Machine {
     };
     if (nowMs > this.timeMs) await this.moveTime(nowMs);
     for (const step of steps) {
-      const request = gate(step.commands[0]!);
-      const isReading = !step.isAtomic && (request.kind === 'refused' || isRead(request.row));
+      const request = resolveCommand(step.commands[0]!);
+      const isReading = !step.isAtomic && (request.kind === 'refused' || isRead(request.spec));
       if (isReading || writes.length === ENTRY_STEPS_MAX) await write();
       if (isReading) replies.push([await this.read(step.commands[0]!)]);
       else writes.push(step);
@@ -89,11 +89,11 @@ export class Replicas implements Machine {
   private async append(steps: readonly Step[]): Promise<readonly (readonly Reply[])[]> {
     const { random } = this;
     const entry: CommandEntry = {
-      rules: FEATURE_LEVEL,
+      featureLevel: FEATURE_LEVEL,
       timeMs: this.timeMs,
       seedHigh: random.u32(),
       seedLow: random.u32(),
-      groups: steps.map(({ isAtomic, commands }) => ({ kind: isAtomic ? 'atomic' : 'lone', commands })),
+      bodies: steps.map(({ isAtomic, commands }) => ({ kind: isAtomic ? 'atomic' : 'lone', commands })),
     };
     const [first, ...others] = this.homes;
     const replies = await this.applied(first!, entry);
@@ -117,10 +117,10 @@ export class Replicas implements Machine {
   }
 
   private async disturb(home: Home): Promise<void> {
-    const dice = this.random.below(400);
-    if (dice === 0) await home.restart(this.random.below(2) === 0);
-    else if (dice < 20) await home.bag.until(home.checkpointer.round());
-    if (dice < 100) home.state.evict(0);
+    const rng = this.random.below(400);
+    if (rng === 0) await home.restart(this.random.below(2) === 0);
+    else if (rng < 20) await home.bag.until(home.checkpointer.runRound());
+    if (rng < 100) home.state.evict(0);
   }
 }
 

@@ -81,8 +81,8 @@ export function missing(name: DebianLibrary): string | undefined {
   try {
     requireLibrary(name);
     return undefined;
-  } catch (why) {
-    return (why as Error).message;
+  } catch (error) {
+    return (error as Error).message;
   }
 }
 

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { commandTable, findRow } from '../../src/commands/core/command-table.js';
+import { commandTable, lookupCommand } from '../../src/commands/core/command-table.js';
 import type { Reply } from '../../src/resp/reply.js';
 import { FakeSession, fakeTable } from '../commands/fake-node.js';
 import { words } from '../commands/harness.js';
@@ -140,7 +140,7 @@ test('replies have the kinds of Redis, after each change of the protocol on one 
 
 test('every command is compared with Redis', () => {
   const lines = [...LINES, ...corpus.flatMap((sequence) => sequence.lines)];
-  const compared = new Set(lines.map((line) => findRow(words(line))?.name));
+  const compared = new Set(lines.map((line) => lookupCommand(words(line))?.name));
   const rows = commandTable.flatMap((row) => row.subcommands ?? [row]);
   assert.deepEqual(
     rows.map(({ name }) => name).filter((name) => !compared.has(name) && !rowExceptions.has(name)),

@@ -2,7 +2,7 @@
  * Commands as clients send them in bulk: one by one, and now and then several as one transaction, where commands that wait for
  * something answer at once.
  */
-import { gate } from '../../src/commands/core/command-table.js';
+import { resolveCommand } from '../../src/commands/core/command-table.js';
 import type { Reply } from '../../src/resp/reply.js';
 import { type Random, seededRandom } from '../../src/runtime/random.js';
 import type { Argv } from '../commands/harness.js';
@@ -72,5 +72,5 @@ function waiting(argv: Argv): Argv {
 
 /** What isn't would end the whole transaction. */
 function isQueued(argv: Argv): boolean {
-  return gate(argv).kind !== 'refused';
+  return resolveCommand(argv).kind !== 'refused';
 }

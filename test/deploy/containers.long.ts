@@ -3,7 +3,7 @@
  * has an address, a name and a volume of its own. The nodes found one cluster, and no lost volume makes a second one.
  */
 import test from 'node:test';
-import { whyNoNamespaces } from '../cluster/namespaces.js';
+import { reasonNoNamespaces } from '../cluster/namespaces.js';
 import { runApart } from './apart.js';
 
 const PROGRAM = new URL('containers-main.js', import.meta.url);
@@ -11,6 +11,6 @@ const PROGRAM = new URL('containers-main.js', import.meta.url);
 for (const source of ['compose', 'chart'])
   test(
     `${source}: three nodes found one cluster, and each may lose its volume`,
-    { skip: whyNoNamespaces(false) },
+    { skip: reasonNoNamespaces(false) },
     () => runApart(PROGRAM, source),
   );

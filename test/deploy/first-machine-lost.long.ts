@@ -3,13 +3,13 @@
  * with its disk, and a new one takes its place. The machines are namespaces that exist for this test only. Needs root.
  */
 import test from 'node:test';
-import { whyNoNamespaces } from '../cluster/namespaces.js';
+import { reasonNoNamespaces } from '../cluster/namespaces.js';
 import { runApart } from './machines.js';
 
 test(
   'three machines, by one command each; and the loss of the first',
   {
-    skip: whyNoNamespaces(false),
+    skip: reasonNoNamespaces(false),
   },
   () => void runApart('three-machines-main.js'),
 );

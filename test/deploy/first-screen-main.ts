@@ -12,11 +12,11 @@ import { eventually } from '../pm/real.js';
 import { end } from './machines.js';
 
 execFileSync('ip', ['link', 'set', 'lo', 'up']);
-const folder = await writePackage(mkdtempSync(join(tmpdir(), 'talus-first-screen-')));
-process.on('exit', () => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }));
+const directory = await writePackage(mkdtempSync(join(tmpdir(), 'talus-first-screen-')));
+process.on('exit', () => rmSync(directory, { recursive: true, force: true, maxRetries: 5 }));
 
 function shell(command: string): string {
-  const said = execFileSync('bash', ['-ec', command], { cwd: folder, encoding: 'utf8' });
+  const said = execFileSync('bash', ['-ec', command], { cwd: directory, encoding: 'utf8' });
   console.log(`$ ${command}\n${said}`);
   return said;
 }
@@ -24,7 +24,7 @@ function shell(command: string): string {
 function start(command: string): Promise<ChildProcess> {
   const startedAtMs = Date.now();
   const child = spawn('bash', ['-c', command], {
-    cwd: folder,
+    cwd: directory,
     detached: true,
     stdio: ['ignore', 'pipe', 'inherit'],
   });
@@ -58,7 +58,7 @@ async function firstScreen(): Promise<void> {
   const readme = readFileSync(join(packageRoot(), 'README.md'), 'utf8');
   const page = readme.slice(0, readme.indexOf('**On several machines**'));
   const cluster = await start('npm start');
-  assert.equal(existsSync(join(folder, 'data', 'pm-1')), false);
+  assert.equal(existsSync(join(directory, 'data', 'pm-1')), false);
   const said = await followPage(page);
   for (const expected of [/node-2 .* is down/, /AdminService\/GetCluster/, /"leaderNodeId"/])
     assert.match(said, expected);
@@ -80,7 +80,7 @@ async function firstScreen(): Promise<void> {
   assert.equal(shell('redis-cli -p 9222 get greeting'), 'hello\n');
 }
 
-async function releasedFolder(program: string): Promise<void> {
+async function releasedDirectory(program: string): Promise<void> {
   const released = await start(`exec node ${program} start`);
   shell('redis-cli -p 9221 set greeting hello');
   const clusterId = (): string => JSON.parse(shell('npx talus status --json')).clusterId;
@@ -92,5 +92,5 @@ async function releasedFolder(program: string): Promise<void> {
   assert.equal(shell('redis-cli -p 9223 get greeting'), 'hello\n');
 }
 
-await (process.argv[2] === undefined ? firstScreen() : releasedFolder(process.argv[2]));
+await (process.argv[2] === undefined ? firstScreen() : releasedDirectory(process.argv[2]));
 process.exit(0);

@@ -1,11 +1,11 @@
 /** The first screen of the README, run as it is written there, with its ports; and `npm start` on the folder of a released one. */
 import test from 'node:test';
-import { whyNoNamespaces } from '../cluster/namespaces.js';
+import { reasonNoNamespaces } from '../cluster/namespaces.js';
 import { buildReleased } from '../cluster/released-build.js';
 import { runApart } from './apart.js';
 
 const PROGRAM = new URL('first-screen-main.js', import.meta.url);
-const skip = whyNoNamespaces(false);
+const skip = reasonNoNamespaces(false);
 
 test("the README's first screen; then the first node dies, and commands need no options", { skip }, () =>
   runApart(PROGRAM),

@@ -28,33 +28,33 @@ console.log(JSON.stringify(names));
 `;
 
 test('from a tarball: the first screen of the README', async () => {
-  const folder = installation.ownFolder('tarball');
-  installation.run(folder, 'npm', 'install', packedInto(folder));
+  const directory = installation.ownDirectory('tarball');
+  installation.run(directory, 'npm', 'install', packedInto(directory));
 
   // Node 1 to 3, their cluster, peer and HTTP ports, and PM behind them.
   const port = await freePorts(
     [0, 100, 200, 400].flatMap((offset) => [offset, offset + 1, offset + 2]).concat(500, 501),
   );
   const pm = `${port + 500}`;
-  await installation.start(folder, 'ready', 'npx', 'talus', 'start', '--port', `${port}`, '--pm-port', pm);
+  await installation.start(directory, 'ready', 'npx', 'talus', 'start', '--port', `${port}`, '--pm-port', pm);
   const redis = (node: number, ...words: readonly string[]): string =>
-    installation.run(folder, 'redis-cli', '-p', `${port + node - 1}`, ...words).trim();
+    installation.run(directory, 'redis-cli', '-p', `${port + node - 1}`, ...words).trim();
   assert.equal(redis(1, 'set', 'greeting', 'hello'), 'OK');
   assert.equal(redis(3, 'get', 'greeting'), 'hello');
-  process.kill(Number(readFileSync(join(folder, 'data', 'node-2', 'pid'), 'utf8')), 'SIGKILL');
+  process.kill(Number(readFileSync(join(directory, 'data', 'node-2', 'pid'), 'utf8')), 'SIGKILL');
   // What is on its way to a node in the moment of its death is `UNCERTAIN`, and nobody types that fast.
   await sleep(1000);
   assert.equal(redis(1, 'incr', 'visits'), '1');
   assert.match(
-    installation.run(folder, 'npx', 'talus', 'status', '--pm', `127.0.0.1:${pm}`),
+    installation.run(directory, 'npx', 'talus', 'status', '--pm', `127.0.0.1:${pm}`),
     /node-2 .* is down/,
   );
 });
 
 test('a program in TypeScript starts a cluster and asks it', () => {
-  const folder = join(installation.folder, 'tarball');
-  writeInto(folder, 'package.json', '{ "type": "module", "dependencies": { "talus": "*" } }');
-  writeInto(folder, 'program.ts', PROGRAM);
+  const directory = join(installation.directory, 'tarball');
+  writeInto(directory, 'package.json', '{ "type": "module", "dependencies": { "talus": "*" } }');
+  writeInto(directory, 'program.ts', PROGRAM);
   const compiler = join(packageRoot(), 'node_modules', 'typescript', 'bin', 'tsc');
   const options = [
     '--strict',
@@ -67,38 +67,41 @@ test('a program in TypeScript starts a cluster and asks it', () => {
     '--outDir',
     'out',
   ];
-  installation.run(folder, process.execPath, compiler, ...options, 'program.ts');
-  assert.equal(installation.run(folder, process.execPath, 'out/program.js').trim(), '["default"]');
+  installation.run(directory, process.execPath, compiler, ...options, 'program.ts');
+  assert.equal(installation.run(directory, process.execPath, 'out/program.js').trim(), '["default"]');
 });
 
 test('from a git address: built on the way', () => {
-  const folder = installation.ownFolder('git');
-  installation.run(folder, 'npm', 'install', `git+file://${repository}`);
-  assert.match(installation.run(folder, 'npx', 'talus', '--version'), /^\d+\.\d+\.\d+$/m);
+  const directory = installation.ownDirectory('git');
+  installation.run(directory, 'npm', 'install', `git+file://${repository}`);
+  assert.match(installation.run(directory, 'npx', 'talus', '--version'), /^\d+\.\d+\.\d+$/m);
 });
 
 test('a checkout without development dependencies: built by a borrowed compiler', () => {
-  const folder = installation.ownFolder('checkout');
-  installation.run(folder, 'git', 'clone', '--quiet', repository, '.');
-  installation.run(folder, 'npm', 'ci', '--omit=dev');
-  assert.match(installation.run(folder, process.execPath, 'bin/talus.js', '--version'), /^\d+\.\d+\.\d+$/m);
-  assert.equal(installation.run(folder, 'git', 'status', '--porcelain'), '');
+  const directory = installation.ownDirectory('checkout');
+  installation.run(directory, 'git', 'clone', '--quiet', repository, '.');
+  installation.run(directory, 'npm', 'ci', '--omit=dev');
+  assert.match(
+    installation.run(directory, process.execPath, 'bin/talus.js', '--version'),
+    /^\d+\.\d+\.\d+$/m,
+  );
+  assert.equal(installation.run(directory, 'git', 'status', '--porcelain'), '');
 });
 
 test('npm pack works in a fresh clone, and a failed or interrupted build is never packed', () => {
-  const folder = installation.ownFolder('fresh');
-  installation.run(folder, 'git', 'clone', '--quiet', repository, '.');
+  const directory = installation.ownDirectory('fresh');
+  installation.run(directory, 'git', 'clone', '--quiet', repository, '.');
   const pack = (): void => {
-    const tarball = installation.run(folder, 'npm', 'pack', '--silent').trim();
-    const listing = installation.run(folder, 'tar', 'tzf', tarball);
+    const tarball = installation.run(directory, 'npm', 'pack', '--silent').trim();
+    const listing = installation.run(directory, 'tar', 'tzf', tarball);
     for (const file of ['dist/src/cli/main.js', 'dist/board/index.html'])
       assert.ok(listing.includes(file), file);
   };
   pack();
-  appendFileSync(join(folder, 'src', 'index.ts'), 'export const broken: number = "text";\n');
+  appendFileSync(join(directory, 'src', 'index.ts'), 'export const broken: number = "text";\n');
   assert.throws(pack, /the build failed/);
-  assert.equal(existsSync(join(folder, 'dist')), false);
-  installation.run(folder, 'git', 'checkout', '--quiet', 'src');
-  installation.run(folder, 'sh', '-c', 'mkdir -p dist/src/cli && touch dist/src/cli/main.js');
+  assert.equal(existsSync(join(directory, 'dist')), false);
+  installation.run(directory, 'git', 'checkout', '--quiet', 'src');
+  installation.run(directory, 'sh', '-c', 'mkdir -p dist/src/cli && touch dist/src/cli/main.js');
   pack();
 });

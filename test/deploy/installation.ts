@@ -13,33 +13,36 @@ const isRoot = process.getuid?.() === 0;
 const identity = isRoot ? { uid: NOBODY, gid: NOBODY } : {};
 
 export class Installation {
-  readonly folder = mkdtempSync(join(tmpdir(), 'talus-install-'));
-  private readonly home = this.ownFolder('home');
+  readonly directory = mkdtempSync(join(tmpdir(), 'talus-install-'));
+  private readonly home = this.ownDirectory('home');
   private readonly running: ChildProcess[] = [];
 
   constructor() {
-    if (isRoot) chownSync(this.folder, NOBODY, NOBODY);
+    if (isRoot) chownSync(this.directory, NOBODY, NOBODY);
   }
 
   /** Below the folder, the user's own. */
-  ownFolder(name: string): string {
-    const path = join(this.folder, name);
+  ownDirectory(name: string): string {
+    const path = join(this.directory, name);
     mkdirSync(path);
     if (isRoot) chownSync(path, NOBODY, NOBODY);
     return path;
   }
 
   /** What it printed; throws with all of it where the command fails. */
-  run(folder: string, command: string, ...words: readonly string[]): string {
-    const { status, stdout, stderr } = spawnSync(command, words, { ...this.how(folder), encoding: 'utf8' });
+  run(directory: string, command: string, ...words: readonly string[]): string {
+    const { status, stdout, stderr } = spawnSync(command, words, {
+      ...this.how(directory),
+      encoding: 'utf8',
+    });
     if (status !== 0)
       throw new Error(`${command} ${words.join(' ')} ended with ${status}:\n${stdout}${stderr}`);
     return stdout;
   }
 
   /** Resolves once it has printed `word`; `end` stops it. */
-  start(folder: string, word: string, command: string, ...words: readonly string[]): Promise<void> {
-    const child = spawn(command, words, { ...this.how(folder), detached: true });
+  start(directory: string, word: string, command: string, ...words: readonly string[]): Promise<void> {
+    const child = spawn(command, words, { ...this.how(directory), detached: true });
     this.running.push(child);
     return new Promise((resolve, reject) => {
       let said = '';
@@ -61,7 +64,7 @@ export class Installation {
       process.kill(-child.pid!, 'SIGTERM');
       await closed;
     }
-    rmSync(this.folder, { recursive: true, force: true });
+    rmSync(this.directory, { recursive: true, force: true });
   }
 
   private how(cwd: string) {
@@ -72,8 +75,8 @@ export class Installation {
 
 /** The checkout as it is, changes that are not committed too, as a bare repository that `installation` owns. */
 export function bareClone(installation: Installation): string {
-  const bare = join(installation.folder, 'talus.git');
-  const own = { GIT_INDEX_FILE: join(installation.folder, 'index') };
+  const bare = join(installation.directory, 'talus.git');
+  const own = { GIT_INDEX_FILE: join(installation.directory, 'index') };
   const git = (...words: readonly string[]): string => {
     const env = { ...process.env, ...own };
     const { status, stdout, stderr } = spawnSync('git', words, { cwd: packageRoot(), env, encoding: 'utf8' });
@@ -92,13 +95,13 @@ export function bareClone(installation: Installation): string {
 }
 
 /** The package as `npm pack` makes it, in a folder of the installation. */
-export function packedInto(folder: string): string {
-  const words = ['pack', '--silent', '--pack-destination', folder];
+export function packedInto(directory: string): string {
+  const words = ['pack', '--silent', '--pack-destination', directory];
   const { status, stdout, stderr } = spawnSync('npm', words, { cwd: packageRoot(), encoding: 'utf8' });
   if (status !== 0) throw new Error(`npm pack: ${stderr}`);
   return `./${stdout.trim().split('\n').at(-1)}`;
 }
 
-export function writeInto(folder: string, name: string, text: string): void {
-  writeFileSync(join(folder, name), text);
+export function writeInto(directory: string, name: string, text: string): void {
+  writeFileSync(join(directory, name), text);
 }

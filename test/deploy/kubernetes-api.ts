@@ -7,7 +7,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { temporaryFolder } from '../pm/real.js';
+import { temporaryDirectory } from '../pm/real.js';
 import type { KubernetesObject } from './helm.js';
 
 const KINDS: Readonly<Record<string, readonly string[]>> = {
@@ -26,21 +26,21 @@ export async function serveObjects(
   context: TestContext,
   objects: readonly KubernetesObject[],
 ): Promise<string> {
-  const answers = new Map<string, object>([...discovery()]);
+  const replies = new Map<string, object>([...discovery()]);
   for (const object of objects)
-    answers.set(`/api/v1/namespaces/data/${pluralOf(object.kind)}/${object.metadata.name}`, {
+    replies.set(`/api/v1/namespaces/data/${pluralOf(object.kind)}/${object.metadata.name}`, {
       ...object,
       metadata: { ...object.metadata, annotations: OWNER },
     });
   const server = createServer((request, response) => {
-    const answer = answers.get(request.url!.split('?')[0]!);
+    const reply = replies.get(request.url!.split('?')[0]!);
     const missing = { kind: 'Status', apiVersion: 'v1', status: 'Failure', reason: 'NotFound', code: 404 };
-    response.writeHead(answer === undefined ? 404 : 200, { 'content-type': 'application/json' });
-    response.end(JSON.stringify(answer ?? missing));
+    response.writeHead(reply === undefined ? 404 : 200, { 'content-type': 'application/json' });
+    response.end(JSON.stringify(reply ?? missing));
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   context.after(() => server.close());
-  const path = join(await temporaryFolder(context), 'kubeconfig');
+  const path = join(await temporaryDirectory(context), 'kubeconfig');
   const config = {
     ...{ apiVersion: 'v1', kind: 'Config', 'current-context': 'test' },
     clusters: [

@@ -42,16 +42,16 @@ export function runInScratch(name: string, ...words: readonly string[]): void {
 
 /** Answers the home folder, where Talus is installed. */
 export function makeNetwork(addresses: readonly string[]): string {
-  const folder = mkdtempSync(join(tmpdir(), 'talus-machines-'));
-  const home = join(folder, 'home');
+  const directory = mkdtempSync(join(tmpdir(), 'talus-machines-'));
+  const home = join(directory, 'home');
   mkdirSync(join(home, 'node_modules', '.bin'), { recursive: true });
   writeFileSync(join(home, 'package.json'), '{"name":"home","private":true}');
   symlinkSync(packageRoot(), join(home, 'node_modules', 'talus'));
   symlinkSync(join(packageRoot(), 'bin', 'talus.js'), join(home, 'node_modules', '.bin', 'talus'));
   // What is written to these folders is written beside them.
   const over = (path: string, name: string): string =>
-    `mkdir -p ${folder}/${name} ${folder}/${name}.work
-     mount -t overlay overlay -o lowerdir=${path},upperdir=${folder}/${name},workdir=${folder}/${name}.work ${path}`;
+    `mkdir -p ${directory}/${name} ${directory}/${name}.work
+     mount -t overlay overlay -o lowerdir=${path},upperdir=${directory}/${name},workdir=${directory}/${name}.work ${path}`;
   bash(`ip link set lo up
     ${addresses.map((address) => `ip addr add ${address}/32 dev lo`).join('\n')}
     ${over('/etc', 'etc')}

@@ -48,7 +48,7 @@ export class Site {
   readonly network: Namespaces;
   private readonly machines = new Map<number, Machine>();
   private readonly running = new Map<string, Run>();
-  private ticket = '';
+  private joinToken = '';
 
   constructor() {
     execFileSync('bash', ['-ec', 'mkdir -p /run/netns; mount -t tmpfs tmpfs /run/netns']);
@@ -112,14 +112,14 @@ export class Site {
 
   private spawn(number: number, command: string, logged?: string): Run {
     if (logged !== undefined) console.log(`node-${number}$ ${logged}`);
-    const script = command.replace('<ticket>', this.ticket);
+    const script = command.replace('<ticket>', this.joinToken);
     return new Run(this.machines.get(number)!.start(script, this.env, 'pipe'));
   }
 
   private async waitFor(run: Run, command: string, isDone: () => boolean): Promise<void> {
     for (const deadlineMs = Date.now() + TIMEOUT_MS; !isDone(); await sleep(20))
       assert.ok(Date.now() < deadlineMs, `${command} hangs: ${run.output}`);
-    this.ticket = /\bt1_[\w-]+/.exec(run.output)?.[0] ?? this.ticket;
+    this.joinToken = /\bt1_[\w-]+/.exec(run.output)?.[0] ?? this.joinToken;
     console.log(run.output.slice(-LOGGED_CHARACTERS));
   }
 }

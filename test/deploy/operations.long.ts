@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'node:test';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
-import { whyNoNamespaces } from '../cluster/namespaces.js';
+import { reasonNoNamespaces } from '../cluster/namespaces.js';
 import { runInScratch } from './machines.js';
 import { findUntested, PAGE } from './operations-page.js';
 import { SCENARIOS, TESTED_ELSEWHERE } from './operations-steps.js';
@@ -29,6 +29,6 @@ test('a new section, a new command and a newly mentioned command are reported as
 });
 
 for (const name of Object.keys(SCENARIOS))
-  test(`the operations guide runs as written: ${name}`, { skip: whyNoNamespaces(false) ?? false }, () => {
+  test(`the operations guide runs as written: ${name}`, { skip: reasonNoNamespaces(false) ?? false }, () => {
     runInScratch('operations-main.js', name);
   });

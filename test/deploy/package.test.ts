@@ -21,8 +21,8 @@ const scripts = files.filter((path) => path.endsWith('.js') && !path.startsWith(
 const declarations = files.filter((path) => path.endsWith('.d.ts'));
 
 test('every source file ships compiled, with the service definitions it reads', () => {
-  const listed = (folder: string, end: string): string[] =>
-    (readdirSync(join(packageRoot(), folder), { recursive: true }) as string[]).filter((name) =>
+  const listed = (directory: string, end: string): string[] =>
+    (readdirSync(join(packageRoot(), directory), { recursive: true }) as string[]).filter((name) =>
       name.endsWith(end),
     );
   const wanted = [

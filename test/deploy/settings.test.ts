@@ -9,7 +9,7 @@ import { test } from 'node:test';
 import { parse } from 'yaml';
 import type { z } from 'zod';
 import { type NodeConfig, nodeConfigSchema } from '../../src/node/config/config.js';
-import { portsOf } from '../../src/node/disk/data-directory-check.js';
+import { resolvePorts } from '../../src/node/disk/data-directory-check.js';
 import { pmConfigSchema } from '../../src/pm/config.js';
 import { packageRoot, packageVersion } from '../../src/rpc/grpc/package-root.js';
 import { ownManagerAddress } from '../../src/rpc/placement/manager-addresses.js';
@@ -24,7 +24,7 @@ const stopMs = ({ drainNoticeMs, drainTimeoutMs }: NodeConfig): number =>
   drainNoticeMs + drainTimeoutMs + STOP_MARGIN_MS;
 
 const defaults = loadConfig(nodeConfigSchema, {});
-const ports = portsOf(defaults);
+const ports = resolvePorts(defaults);
 const pmPort = loadConfig(pmConfigSchema, {}).port;
 
 test('no file of deploy names a variable that is no setting', () => {
@@ -106,10 +106,11 @@ test('the image says which ports there are, and asks for the health of either pr
 
 test('the image is built from all folders that the build reads', () => {
   const { scripts } = JSON.parse(read('..', 'package.json')) as { scripts: Record<string, string> };
-  const bundled = [...scripts['build:board']!.matchAll(/ (\w+)\/[\w.]+/g)].map(([, folder]) => folder);
+  const bundled = [...scripts['build:board']!.matchAll(/ (\w+)\/[\w.]+/g)].map(([, directory]) => directory);
   const copied = read('docker', 'Dockerfile.dockerignore').split('\n');
   assert.ok(bundled.length > 0);
-  for (const folder of ['bin', 'src', 'proto', ...bundled]) assert.ok(copied.includes(`!${folder}`), folder);
+  for (const directory of ['bin', 'src', 'proto', ...bundled])
+    assert.ok(copied.includes(`!${directory}`), directory);
 });
 
 test("the chart's values are settings, and its version is the package's", () => {
@@ -118,6 +119,6 @@ test("the chart's values are settings, and its version is the package's", () => 
   const values = parse(read('helm', 'talus', 'values.yaml')) as Record<'node' | 'pm', { config: object }>;
   const file = 'values.yaml';
   const node = loadConfig(nodeConfigSchema, { file, text: JSON.stringify(values.node.config) });
-  assert.deepEqual(portsOf(node), ports, 'the templates count on the usual ports');
+  assert.deepEqual(resolvePorts(node), ports, 'the templates count on the usual ports');
   loadConfig(pmConfigSchema, { file, text: JSON.stringify(values.pm.config) });
 });

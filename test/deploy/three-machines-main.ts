@@ -5,11 +5,11 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { RespClient } from '../../jepsen-style/resp-client.js';
-import { machineFiles } from '../../src/cli/config/node-directory.js';
+import { nodePaths } from '../../src/cli/config/node-directory.js';
 import { MANAGER_TABLE } from '../../src/cluster/manager-table.js';
 import { AdminClient, AdminError } from '../../src/rpc/admin/admin-client.js';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
-import { securityOf } from '../../src/rpc/security/credentials.js';
+import { loadSecurityFromSettings } from '../../src/rpc/security/credentials.js';
 import { silentLog } from '../../src/runtime/env.js';
 import { systemEnv } from '../../src/runtime/system-env.js';
 import { Namespaces } from '../cluster/namespaces.js';
@@ -77,9 +77,9 @@ async function until(number: number, command: string, awaited: RegExp): Promise<
 
 /** The page's command, with the ticket that the first machine has shown. */
 const joinWith = (shown: string): string => {
-  const [ticket] = /\bt1_[\w-]+/.exec(shown) ?? [];
-  assert.ok(ticket, shown);
-  return joining.replace('<ticket>', ticket);
+  const [joinToken] = /\bt1_[\w-]+/.exec(shown) ?? [];
+  assert.ok(joinToken, shown);
+  return joining.replace('<ticket>', joinToken);
 };
 
 // --- the first screen ---------------------------------------------------------------------------------------
@@ -124,25 +124,25 @@ async function progress(): Promise<void> {
 
 /** Asks one machine's manager with that machine's keys, without the time that a command takes to start. */
 function adminAt(number: number): AdminClient {
-  const { own, authority, token } = machineFiles(machine(number).disk);
-  const keys = { tlsCertFile: own, tlsKeyFile: own, tlsCaFile: authority };
-  const security = securityOf({ ...keys, clusterToken: readFileSync(token, 'utf8').trim() });
+  const { nodePem, ca, token } = nodePaths(machine(number).disk);
+  const keys = { tlsCertFile: nodePem, tlsKeyFile: nodePem, tlsCaFile: ca };
+  const security = loadSecurityFromSettings({ ...keys, clusterToken: readFileSync(token, 'utf8').trim() });
   const addresses = [`${network.hostOf(number)}:9300`];
   return new AdminClient({ addresses, security, env: systemEnv(silentLog) });
 }
 
 async function eventually(what: string, holds: () => Promise<boolean>): Promise<void> {
-  let why = '';
+  let reason = '';
   for (const endMs = Date.now() + PATIENCE_MS; Date.now() < endMs; await sleep(100)) {
     try {
       if (await holds()) return;
     } catch (error) {
       if (!(error instanceof AdminError)) throw error;
-      if (error.message !== why) console.log(`${what}: ${error.message}`);
-      why = error.message;
+      if (error.message !== reason) console.log(`${what}: ${error.message}`);
+      reason = error.message;
     }
   }
-  assert.fail(`never: ${what}: ${why}`);
+  assert.fail(`never: ${what}: ${reason}`);
 }
 
 /** An attempt of unknown outcome may have made the table. */

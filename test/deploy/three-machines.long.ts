@@ -4,10 +4,10 @@
  */
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { whyNoNamespaces } from '../cluster/namespaces.js';
+import { reasonNoNamespaces } from '../cluster/namespaces.js';
 import { runApart } from './machines.js';
 
-test('each of three machines is lost in turn', { skip: whyNoNamespaces(false) }, (context) => {
+test('each of three machines is lost in turn', { skip: reasonNoNamespaces(false) }, (context) => {
   const losses = runApart('three-machines-main.js', 'each').match(/^host-\d was lost: .*$/gm) ?? [];
   assert.equal(losses.length, 3);
   for (const loss of losses) context.diagnostic(loss);

@@ -12,7 +12,7 @@ import type { TopologyChange } from '../../src/cluster/topology-change.js';
 import type * as talus from '../../src/index.js';
 import type { StoredIdentity } from '../../src/node/identity/data-directory.js';
 import type { StoredRuns } from '../../src/node/identity/run-history.js';
-import type { Note } from '../../src/node/replicas/corrupt-replicas.js';
+import type { CorruptionRecord } from '../../src/node/replicas/corrupt-replicas.js';
 import type * as views from '../../src/pm/dashboard/wire.js';
 import type { GroupRow } from '../../src/pm/group-row.js';
 import type { ClusterRecord, NodeRecord, RemovedNode } from '../../src/pm/model.js';
@@ -28,7 +28,7 @@ type StoredShapes = Shape<{
   'identity.json': StoredIdentity;
   'boot.json': Boot;
   'runs.json': StoredRuns;
-  'damage.json': Note[];
+  'damage.json': CorruptionRecord[];
   'topology.json': Topology;
   'topology-changes/*.json': TopologyChange;
   'meta/cluster': ClusterRecord;
@@ -47,14 +47,14 @@ type StoredShapes = Shape<{
 type PublishedShapes = Shape<{
   'doctor --json': Finding[];
   'dashboard session': views.SessionView;
-  'dashboard redirect': views.Elsewhere;
+  'dashboard redirect': views.NotLeaderView;
   'dashboard overview': views.Overview;
   'dashboard slots': views.SlotsView;
   'dashboard heat': views.HeatView;
   'dashboard commands': views.CommandsView;
   'dashboard keys': (request: views.KeysRequest) => views.KeysPage;
   'dashboard value': (request: views.ValueRequest) => views.ValuePage;
-  'dashboard error': views.Refusal;
+  'dashboard error': views.ErrorResponse;
 }>;
 
 type PackageShapes = Shape<{

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import type { Command } from 'commander';
 import { waitUntil } from '../../jepsen-style/processes.js';
-import { talusProgram } from '../../src/cli/program.js';
+import { createProgram } from '../../src/cli/program.js';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { run } from '../cluster/processes.js';
 import { TALUS, TalusCluster } from '../cluster/talus-cluster.js';
@@ -45,7 +45,7 @@ test('every released subcommand, flag and setting still exists', () => {
       ...command.commands.flatMap((subcommand) => listNames(subcommand, paths)),
     ];
   };
-  assertStillExist('command line', listNames(talusProgram(), ['']));
+  assertStillExist('command line', listNames(createProgram(), ['']));
 });
 
 test('JSON output keeps every released field and its type', async () => {
@@ -65,7 +65,7 @@ test('every released metric still exists with its type', async () => {
 });
 
 test('the files of a node and the manifest of a backup have the recorded shapes', async () => {
-  const backup = join(cluster.folder, 'backup');
+  const backup = join(cluster.directory, 'backup');
   await admin('backup', backup, '--cluster-token-file', join(cluster.dataDir, 'cluster-token'));
   const [manifest] = readdirSync(join(backup, 'runs'));
   assertHasShape('backup manifest', readJson(backup, 'runs', manifest!));

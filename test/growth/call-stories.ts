@@ -1,10 +1,10 @@
 /** The calls of `calls.ts` as stories: each on its own fresh values. */
 import assert from 'node:assert/strict';
 import { KINDS } from './calls.js';
-import type { Story } from './growth.js';
+import type { Scenario } from './growth.js';
 import type { QuietClient } from './quiet-cluster.js';
 
-export function* callStories(kinds = Object.keys(KINDS)): Iterable<Story> {
+export function* callScenarios(kinds = Object.keys(KINDS)): Iterable<Scenario> {
   for (const kind of kinds) {
     const { fill, calls } = KINDS[kind]!;
     yield {

@@ -1,10 +1,10 @@
 /** No command's work grows with the square of what it is given, or of what its keys hold. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { commandTable, findRow } from '../../src/commands/core/command-table.js';
-import { callStories, commandsOf } from './call-stories.js';
+import { commandTable, lookupCommand } from '../../src/commands/core/command-table.js';
+import { callScenarios, commandsOf } from './call-stories.js';
 import { KINDS } from './calls.js';
-import { CLUSTER, type Story, tooSteep } from './growth.js';
+import { CLUSTER, type Scenario, tooSteep } from './growth.js';
 import { joinedByCopies, joinedInPlace } from './planted.js';
 import { StepCounter } from './steps.js';
 
@@ -12,7 +12,7 @@ import { StepCounter } from './steps.js';
 const PARTS = Number(process.env.TALUS_GROWTH_PARTS ?? 50);
 
 /** Of commands that do more for more parts, those that aren't among the calls. */
-const ELSEWHERE: readonly (readonly [names: RegExp, why: string])[] = [
+const ELSEWHERE: readonly (readonly [names: RegExp, reason: string])[] = [
   [/subscribe$|publish$|^pubsub/, 'crowd-stories.ts'],
   [/^cluster/, 'of the cluster port'],
   [/^(evalsha|fcall_ro)/, 'as EVAL and FCALL'],
@@ -31,7 +31,7 @@ test('every command whose cost grows is called', () => {
   const called = new Set(
     lines
       .flatMap((line) => commandsOf(line.trim(), 2))
-      .map((words) => findRow(words.map((word) => Buffer.from(word)))?.name),
+      .map((words) => lookupCommand(words.map((word) => Buffer.from(word)))?.name),
   );
   const missing = commandTable
     .flatMap((row) => row.subcommands ?? [row])
@@ -44,15 +44,18 @@ test('every command whose cost grows is called', () => {
 });
 
 test('a copy inside a loop is found, and named', async () => {
-  const story = (name: string, run: (n: number) => void): Story => ({ name, tell: async (_, n) => run(n) });
-  const stories = [story('by copies', joinedByCopies), story('in place', joinedInPlace)];
-  const found = await tooSteep(CLUSTER, PARTS, stories, new StepCounter('/test/growth/planted'));
+  const scenario = (name: string, run: (n: number) => void): Scenario => ({
+    name,
+    tell: async (_, n) => run(n),
+  });
+  const scenarios = [scenario('by copies', joinedByCopies), scenario('in place', joinedInPlace)];
+  const found = await tooSteep(CLUSTER, PARTS, scenarios, new StepCounter('/test/growth/planted'));
   assert.equal(found.length, 1, found.join('\n'));
   assert.match(found[0]!, /^by copies: .* copies takes/);
 });
 
 for (const kind of Object.keys(KINDS)) {
   test(`calls on ${kind}`, async () => {
-    assert.deepEqual(await tooSteep(CLUSTER, PARTS, [...callStories([kind])]), []);
+    assert.deepEqual(await tooSteep(CLUSTER, PARTS, [...callScenarios([kind])]), []);
   });
 }

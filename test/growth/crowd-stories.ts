@@ -1,5 +1,5 @@
 /** Many clients, or one that does much with channels: what no single call shows. */
-import type { Story } from './growth.js';
+import type { Scenario } from './growth.js';
 import type { QuietClient, QuietCluster } from './quiet-cluster.js';
 
 const numbers = (n: number): readonly number[] => Array.from({ length: n }, (_, i) => i);
@@ -23,7 +23,7 @@ async function crowd(
   return clients;
 }
 
-async function answered(clients: readonly QuietClient[]): Promise<void> {
+async function replied(clients: readonly QuietClient[]): Promise<void> {
   for (const client of clients) await client.hear(1);
 }
 
@@ -31,12 +31,12 @@ function leave(clients: readonly QuietClient[]): void {
   for (const client of clients) client.close();
 }
 
-export const CROWD_STORIES: readonly Story[] = [
+export const CROWD_SCENARIOS: readonly Scenario[] = [
   {
     name: 'clients come, are listed, and leave',
     async tell(cluster, n) {
       const clients = await crowd(cluster, n, (i) => ['client', 'setname', `c${i}`]);
-      await answered(clients);
+      await replied(clients);
       await cluster.client(0).ask([
         ['client', 'list'],
         ['info', 'clients'],
@@ -88,9 +88,9 @@ export const CROWD_STORIES: readonly Story[] = [
     name: 'many clients listen to one channel',
     async tell(cluster, n) {
       const clients = await crowd(cluster, n, () => ['subscribe', 'news']);
-      await answered(clients);
+      await replied(clients);
       await cluster.client(0).ask([['publish', 'news', 'x']]);
-      await answered(clients);
+      await replied(clients);
       leave(clients);
     },
   },
@@ -99,7 +99,7 @@ export const CROWD_STORIES: readonly Story[] = [
     async tell(cluster, n) {
       const clients = await crowd(cluster, n, () => ['blpop', 'jobs', '0']);
       await cluster.client(0).ask([['rpush', 'jobs', ...numbers(n).map(String)]]);
-      await answered(clients);
+      await replied(clients);
       leave(clients);
     },
   },
@@ -108,7 +108,7 @@ export const CROWD_STORIES: readonly Story[] = [
     async tell(cluster, n) {
       const clients = await crowd(cluster, n, () => ['blpop', 'jobs', '0']);
       await cluster.client(0).ask(numbers(n).map((i) => ['rpush', 'jobs', String(i)]));
-      await answered(clients);
+      await replied(clients);
       leave(clients);
     },
   },
@@ -116,7 +116,7 @@ export const CROWD_STORIES: readonly Story[] = [
     name: 'many clients wait for lists of their own, and give up',
     async tell(cluster, n) {
       const clients = await crowd(cluster, n, (i) => ['blpop', `jobs${i}`, '1']);
-      await answered(clients);
+      await replied(clients);
       leave(clients);
     },
   },
@@ -124,7 +124,7 @@ export const CROWD_STORIES: readonly Story[] = [
     name: 'many clients watch one key, which changes',
     async tell(cluster, n) {
       const clients = await crowd(cluster, n, () => ['watch', 'seen']);
-      await answered(clients);
+      await replied(clients);
       await cluster.client(0).ask([['set', 'seen', 'x']]);
       for (const client of clients) await client.ask([['multi'], ['get', 'seen'], ['exec']]);
       leave(clients);
@@ -134,7 +134,7 @@ export const CROWD_STORIES: readonly Story[] = [
     name: 'many clients keep copies of one key, which changes',
     async tell(cluster, n) {
       const clients = await crowd(cluster, n, () => ['hello', '3']);
-      await answered(clients);
+      await replied(clients);
       for (const client of clients)
         await client.ask([
           ['client', 'tracking', 'on'],
@@ -142,7 +142,7 @@ export const CROWD_STORIES: readonly Story[] = [
         ]);
       for (const client of clients) client.replies.length = 0;
       await cluster.client(0).ask([['set', 'seen', 'y']]);
-      await answered(clients);
+      await replied(clients);
       leave(clients);
     },
   },

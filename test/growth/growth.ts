@@ -10,7 +10,7 @@ import { probe } from '../sim/probes.js';
 import { QuietCluster } from './quiet-cluster.js';
 import { StepCounter, type Steps } from './steps.js';
 
-export interface Story<Stage = QuietCluster> {
+export interface Scenario<Stage = QuietCluster> {
   readonly name: string;
   /** Tells it with n parts. What it does before `begin` is not counted. */
   tell(stage: Stage, n: number, begin: () => void): Promise<void>;
@@ -70,16 +70,16 @@ const SMALL_PAGES: BodyLimits = {
 export async function tooSteep<Stage>(
   theatre: Theatre<Stage>,
   n: number,
-  stories: readonly Story<Stage>[],
+  scenarios: readonly Scenario<Stage>[],
   counter = new StepCounter(),
 ): Promise<readonly string[]> {
   const usual = { ...BODY_LIMITS };
   Object.assign(BODY_LIMITS, SMALL_PAGES);
   counter.start();
   try {
-    const few = await tellAll(theatre, n, stories, counter);
-    const many = await tellAll(theatre, n * FACTOR, stories, counter);
-    return stories.flatMap(({ name }, at) => judge(name, n, few[at]!, many[at]!));
+    const few = await tellAll(theatre, n, scenarios, counter);
+    const many = await tellAll(theatre, n * FACTOR, scenarios, counter);
+    return scenarios.flatMap(({ name }, at) => judge(name, n, few[at]!, many[at]!));
   } finally {
     counter.stop();
     Object.assign(BODY_LIMITS, usual);
@@ -89,13 +89,13 @@ export async function tooSteep<Stage>(
 async function tellAll<Stage>(
   theatre: Theatre<Stage>,
   n: number,
-  stories: readonly Story<Stage>[],
+  scenarios: readonly Scenario<Stage>[],
   counter: StepCounter,
 ): Promise<Steps[]> {
   const stage = await theatre.open(n);
   try {
     const steps: Steps[] = [];
-    for (const { name, tell } of stories) {
+    for (const { name, tell } of scenarios) {
       counter.take();
       await tell(stage, n, () => void counter.take()).catch((cause) => {
         throw new Error(`${name}, with ${n} parts`, { cause });

@@ -1,24 +1,24 @@
 /** Many requests wait for keys that a unit has locked: one more costs the same, however many wait before it. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { releaseStep, type UnitStep } from '../../src/slot/model/internal-commands.js';
+import { releaseLocksCommand, type TxnCommand } from '../../src/slot/model/internal-commands.js';
 import { Group, SETTINGS } from '../slot/group.js';
-import { NOWHERE, type Story, tooSteep } from './growth.js';
+import { NOWHERE, type Scenario, tooSteep } from './growth.js';
 
 const PARTS = Number(process.env.TALUS_GROWTH_PARTS ?? 50);
 const HOLDER = '7.1.x.0';
 
-function lock(unit: string, exclusive: readonly string[], shared: readonly string[] = []): UnitStep {
+function lock(txnId: string, exclusive: readonly string[], shared: readonly string[] = []): TxnCommand {
   const keys = (names: readonly string[]): Buffer[] => names.map((name) => Buffer.from(name));
-  return { kind: 'lock', unit, waits: true, exclusive: keys(exclusive), shared: keys(shared) };
+  return { kind: 'lock', txnId, waits: true, exclusive: keys(exclusive), shared: keys(shared) };
 }
 
 /** n requests arrive while one unit holds `k` and a key for each of them. Then it releases its keys, and `left` of the requests wait on. */
 function behindALock(
   name: string,
-  request: (at: number) => string | UnitStep,
+  request: (at: number) => string | TxnCommand,
   left: (n: number) => number,
-): Story<undefined> {
+): Scenario<undefined> {
   return {
     name,
     async tell(_, n, begin) {
@@ -37,14 +37,14 @@ function behindALock(
       begin();
       for (let at = 0; at < n; at++) group.ask(leader, 'write', request(at), { session: `s${at}` });
       assert.equal(lockQueue.size, n);
-      group.ask(leader, 'write', releaseStep(HOLDER), { session: 'holder' });
+      group.ask(leader, 'write', releaseLocksCommand(HOLDER), { session: 'holder' });
       await group.settle();
       assert.equal(lockQueue.size, left(n));
     },
   };
 }
 
-const STORIES = [
+const SCENARIOS = [
   behindALock(
     'writes of one key',
     () => 'set k v',
@@ -68,5 +68,5 @@ const STORIES = [
 ];
 
 test('requests that wait for locks', async () => {
-  assert.deepEqual(await tooSteep(NOWHERE, PARTS, STORIES), []);
+  assert.deepEqual(await tooSteep(NOWHERE, PARTS, SCENARIOS), []);
 });

@@ -6,7 +6,7 @@ import { planPlacement } from '../../src/pm/replica-placement.js';
 import { planResize } from '../../src/pm/replicas/resize.js';
 import { clusterView } from '../../src/pm/services/views.js';
 import { World, type WorldNode, type WorldPm } from '../pm/world.js';
-import { NOWHERE, type Story, type Theatre, tooSteep } from './growth.js';
+import { NOWHERE, type Scenario, type Theatre, tooSteep } from './growth.js';
 
 const PARTS = Number(process.env.TALUS_GROWTH_PARTS ?? 50);
 const NODES = 5;
@@ -40,7 +40,7 @@ async function live({ world, pm, nodes }: Placement, ms: number): Promise<void> 
   }
 }
 
-const SLOT_STORIES: readonly Story<Placement>[] = [
+const SLOT_SCENARIOS: readonly Scenario<Placement>[] = [
   {
     name: 'a table of many slots is made, led and shown',
     async tell(placement, n) {
@@ -62,7 +62,7 @@ function nodesOf(n: number) {
   return numbers(n).map((i) => ({ nodeId: i + 1, host: `h${i}`, zone: '', replicas: 0, alive: true }));
 }
 
-const PLANS: readonly Story<undefined>[] = [
+const PLANS: readonly Scenario<undefined>[] = [
   {
     name: 'places for many slots',
     tell: async (_, n) => void planPlacement({ nodes: nodesOf(NODES), slots: n, replicas: 3 }),
@@ -77,7 +77,7 @@ const PLANS: readonly Story<undefined>[] = [
       const nodes = nodesOf(NODES);
       const sets = planPlacement({ nodes, slots: n, replicas: 1 }).map((nodeIds) => ({
         nodeIds,
-        absent: [],
+        nonVoters: [],
       }));
       begin();
       planResize({ nodes, sets, replicas: 3 });
@@ -99,7 +99,7 @@ const PLANS: readonly Story<undefined>[] = [
 ];
 
 test('many slots', async () => {
-  assert.deepEqual(await tooSteep(PLACEMENT, PARTS, SLOT_STORIES), []);
+  assert.deepEqual(await tooSteep(PLACEMENT, PARTS, SLOT_SCENARIOS), []);
 });
 
 test('plans', async () => {

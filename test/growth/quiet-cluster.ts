@@ -1,12 +1,12 @@
 /** A whole cluster in this process, with a node's own settings and no faults, in the simulator's time: nothing runs but what is asked for. */
-import { nodeConfigSchema, settingsOf } from '../../src/node/config/config.js';
+import { nodeConfigSchema, toNodeSettings } from '../../src/node/config/config.js';
 import type { Reply } from '../../src/resp/reply.js';
 import { QUIET_WORLD } from '../sim/crash-script.js';
 import type { ClientConnection } from '../sim/sim-client.js';
 import { encodeCommand } from '../sim/workload.js';
 import { World } from '../sim/world.js';
 
-const ANSWER_MS_MAX = 600_000;
+const REPLY_MS_MAX = 600_000;
 
 export interface Shape {
   readonly machines: number;
@@ -19,7 +19,7 @@ export class QuietCluster {
   private readonly clients = new Map<number, QuietClient>();
 
   constructor(shape: Shape) {
-    const scenario = { ...QUIET_WORLD, ...shape, node: settingsOf(nodeConfigSchema.parse({})) };
+    const scenario = { ...QUIET_WORLD, ...shape, node: toNodeSettings(nodeConfigSchema.parse({})) };
     this.world = new World({ seed: 1, scenario });
   }
 
@@ -72,7 +72,7 @@ export class QuietClient {
     this.send(commands);
     await this.world.wait(
       'replies',
-      ANSWER_MS_MAX,
+      REPLY_MS_MAX,
       () => this.replies.length >= commands.length || !this.isOpen,
     );
     return this.replies;
@@ -80,7 +80,7 @@ export class QuietClient {
 
   /** Waits for so many more replies and messages. */
   async hear(count: number): Promise<void> {
-    await this.world.wait('messages', ANSWER_MS_MAX, () => this.replies.length >= count);
+    await this.world.wait('messages', REPLY_MS_MAX, () => this.replies.length >= count);
     this.replies.length = 0;
   }
 

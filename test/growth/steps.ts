@@ -76,12 +76,12 @@ export class StepCounter {
   }
 
   private post(method: string, parameters: object = {}): unknown {
-    let answer: unknown;
-    this.session.post(method, parameters, (why, result) => {
-      if (why !== null) throw why;
-      answer = result;
+    let reply: unknown;
+    this.session.post(method, parameters, (reason, result) => {
+      if (reason !== null) throw reason;
+      reply = result;
     });
-    return answer;
+    return reply;
   }
 
   private wrapLists(): void {

@@ -16,21 +16,21 @@ import { serves } from '../../jepsen-style/topology.js';
 const STAND_IN = fileURLToPath(new URL('./stand-in.js', import.meta.url));
 
 async function clusterOf(t: TestContext, program = STAND_IN) {
-  const folder = mkdtempSync(join(tmpdir(), 'jepsen-talus-'));
-  const cluster = await Cluster.launch({ folder, nodes: 3, metadata: undefined, program });
+  const directory = mkdtempSync(join(tmpdir(), 'jepsen-talus-'));
+  const cluster = await Cluster.launch({ directory, nodes: 3, metadata: undefined, program });
   t.after(async () => {
     await cluster.stop();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   });
-  const pidOf = (name: string) => Number(readFileSync(join(folder, 'data', name, 'pid'), 'utf8'));
-  return { cluster, folder, pidOf };
+  const pidOf = (name: string) => Number(readFileSync(join(directory, 'data', name, 'pid'), 'utf8'));
+  return { cluster, directory, pidOf };
 }
 
 test('strikes kill and restart the processes, and the history names them', async (t) => {
-  const { cluster, folder, pidOf } = await clusterOf(t);
+  const { cluster, directory, pidOf } = await clusterOf(t);
   await cluster.untilReady();
   const before = ['node-1', 'node-2', 'node-3', 'pm-1'].map(pidOf);
-  const recorder = new Recorder(join(folder, 'history.ndjson'));
+  const recorder = new Recorder(join(directory, 'history.ndjson'));
   await new Nemesis(cluster, recorder, () => {}).run(
     [
       { kind: 'kill-leader', atMs: 0, downMs: 20 },
@@ -59,9 +59,9 @@ test('strikes kill and restart the processes, and the history names them', async
 });
 
 test('strikes wait for slow clients, so that the run is valid', async (t) => {
-  const { cluster, folder } = await clusterOf(t);
+  const { cluster, directory } = await clusterOf(t);
   await cluster.untilReady();
-  const recorder = new Recorder(join(folder, 'history.ndjson'));
+  const recorder = new Recorder(join(directory, 'history.ndjson'));
   const read = { process: recorder.newProcess(), node: 1, f: 'read', key: 'k' };
   // Three of its operations take longer than the shortest quiet after a strike.
   const client = setInterval(() => {

@@ -9,9 +9,9 @@ import { Recorder } from '../../jepsen-style/recorder.js';
 import { history } from './events.js';
 
 test('operations survive the file, in the order in which they began', async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'jepsen-history-'));
-  t.after(() => rmSync(folder, { recursive: true }));
-  const recorder = new Recorder(join(folder, 'history.ndjson'));
+  const directory = mkdtempSync(join(tmpdir(), 'jepsen-history-'));
+  t.after(() => rmSync(directory, { recursive: true }));
+  const recorder = new Recorder(join(directory, 'history.ndjson'));
   const [a, b] = [recorder.newProcess(), recorder.newProcess()];
   recorder.invoke(a, 1, 'write', 'k', 'v "1"\n');
   recorder.invoke(b, 2, 'read', 'k', null);
@@ -39,9 +39,9 @@ test('operations survive the file, in the order in which they began', async (t) 
 });
 
 test('a history larger than a chunk is whole and its times never go back', async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'jepsen-history-'));
-  t.after(() => rmSync(folder, { recursive: true }));
-  const recorder = new Recorder(join(folder, 'history.ndjson'));
+  const directory = mkdtempSync(join(tmpdir(), 'jepsen-history-'));
+  t.after(() => rmSync(directory, { recursive: true }));
+  const recorder = new Recorder(join(directory, 'history.ndjson'));
   const process = recorder.newProcess();
   for (let index = 0; index < 5000; index++) {
     recorder.invoke(process, 1, 'write', `k${index}`, index);

@@ -67,20 +67,20 @@ test('a long history of one key stays cheap', () => {
 
 test('damaged histories are judged as the oracle judges them, and each kind of damage is caught', () => {
   const random = seededRandom(5);
-  for (const [name, damage] of Object.entries(damages)) {
+  for (const [name, corruption] of Object.entries(corruptions)) {
     let caught = 0;
     for (let round = 0; round < 1500; round++) {
-      const damaged = damage(random, legalHistory(random, 7, 2, 0.1));
-      if (!damaged) continue;
-      const expected = isLinearizableByTrial(registerModel, damaged) ? 'legal' : 'illegal';
-      assert.equal(verdictOf(damaged), expected, `${name}: ${JSON.stringify(damaged)}`);
+      const corrupt = corruption(random, legalHistory(random, 7, 2, 0.1));
+      if (!corrupt) continue;
+      const expected = isLinearizableByTrial(registerModel, corrupt) ? 'legal' : 'illegal';
+      assert.equal(verdictOf(corrupt), expected, `${name}: ${JSON.stringify(corrupt)}`);
       if (expected === 'illegal') caught++;
     }
     assert.ok(caught > 20, `${name} was caught ${caught} times`);
   }
 });
 
-const damages: Record<string, (random: Random, history: readonly Timed[]) => Timed[] | undefined> = {
+const corruptions: Record<string, (random: Random, history: readonly Timed[]) => Timed[] | undefined> = {
   'stale read': (random, history) =>
     withReadOf(random, history, (reader) =>
       valuesWritten(history.filter((other) => other.end < reader.start)),

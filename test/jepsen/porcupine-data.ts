@@ -11,17 +11,17 @@ import { fileURLToPath } from 'node:url';
 import type { TimedAction } from '../../jepsen-style/checkers/linearizable.js';
 import type { RegisterAction, TextAction } from '../../jepsen-style/checkers/models.js';
 
-export function porcupineFolder(): string | undefined {
-  for (let folder = dirname(fileURLToPath(import.meta.url)); ; folder = dirname(folder)) {
-    const data = join(folder, '..', 'shared', 'testdata', 'porcupine');
+export function porcupineDirectory(): string | undefined {
+  for (let directory = dirname(fileURLToPath(import.meta.url)); ; directory = dirname(directory)) {
+    const data = join(directory, '..', 'shared', 'testdata', 'porcupine');
     if (existsSync(join(data, 'verdicts.json'))) return data;
-    if (folder === dirname(folder)) return undefined;
+    if (directory === dirname(directory)) return undefined;
   }
 }
 
-export function verdictsOf(folder: string): [file: string, isLinearizable: boolean][] {
+export function verdictsOf(directory: string): [file: string, isLinearizable: boolean][] {
   return Object.entries(
-    JSON.parse(readFileSync(join(folder, 'verdicts.json'), 'utf8')) as Record<string, boolean>,
+    JSON.parse(readFileSync(join(directory, 'verdicts.json'), 'utf8')) as Record<string, boolean>,
   );
 }
 

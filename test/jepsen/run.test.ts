@@ -23,10 +23,10 @@ async function judge(
   more: string[] = [],
 ): Promise<Judged> {
   const store = new FaultyStore(fault);
-  const folder = mkdtempSync(join(tmpdir(), 'jepsen-run-'));
+  const directory = mkdtempSync(join(tmpdir(), 'jepsen-run-'));
   t.after(() => {
     store.close();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   });
   const nodes = await Promise.all([store.listen(), store.listen(), store.listen()]);
   const against = nodes.map(({ host, port }) => `${host}:${port}`).join(',');
@@ -34,13 +34,13 @@ async function judge(
   const args = ['--against', against, ...sizes, '--workload', workload, ...more];
   // Only a valid run can pass, and on a busy machine the least number of operations may take longer than a lie takes to show.
   const options = { ...parseOptions(args, 1), timeMs: fault === 'none' ? 1000 : 150 };
-  const run = new Run(options, newWorkload(workload), join(folder, 'run'), () => {});
+  const run = new Run(options, newWorkload(workload), join(directory, 'run'), () => {});
   const results = await run.judge();
   const failed = results.filter((result) => result.verdict === 'fail').map((result) => result.check);
   return {
     verdict: overallVerdict(results),
     failed,
-    isKept: existsSync(join(folder, 'run', 'history.ndjson')),
+    isKept: existsSync(join(directory, 'run', 'history.ndjson')),
   };
 }
 

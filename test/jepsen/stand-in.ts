@@ -29,8 +29,8 @@ function start(args: string[]): void {
     launch('pm', { folder: join(values['data-dir']!, 'pm-1'), port: pmPort, pmPort }),
   ];
   for (let node = 1; node <= Number(values.nodes); node++) {
-    const folder = join(values['data-dir']!, `node-${node}`);
-    children.push(launch('node', { folder, port: Number(values.port) + node - 1, pmPort }));
+    const directory = join(values['data-dir']!, `node-${node}`);
+    children.push(launch('node', { folder: directory, port: Number(values.port) + node - 1, pmPort }));
   }
   process.on('SIGTERM', () => {
     for (const child of children) child.kill('SIGTERM');
@@ -53,8 +53,8 @@ function launch(role: 'pm' | 'node', config: Config): ChildProcess {
 
 function serve(role: string, args: string[]): void {
   const { values } = parseArgs({ args, options: { config: TEXT } });
-  const { folder, port, pmPort } = JSON.parse(readFileSync(values.config!, 'utf8')) as Config;
-  writeFileSync(join(folder, 'pid'), `${process.pid}\n`);
+  const { folder: directory, port, pmPort } = JSON.parse(readFileSync(values.config!, 'utf8')) as Config;
+  writeFileSync(join(directory, 'pid'), `${process.pid}\n`);
   if (role === 'pm') {
     void new FaultyStore('none').listen(port);
     return;

@@ -50,11 +50,11 @@ test('set: a write of unknown fate may be there or not, but not vanish', () => {
 });
 
 test('set: a write that was refused must not be there', () => {
-  const refused: Line[] = [
+  const rejected: Line[] = [
     [0, 'invoke', 'write', 'a', 'a'],
     [0, 'fail', 'write', 'a', 'a'],
   ];
-  assertFails(set(...refused, ...readAs(1, 'a', 'a')), /refused/);
+  assertFails(set(...rejected, ...readAs(1, 'a', 'a')), /refused/);
 });
 
 test('set: values that nobody wrote are invented', () => {
@@ -129,16 +129,16 @@ test('register: a stale read is explained down to the operations that contradict
 });
 
 test('register: a refused write obliges nobody, and to see it is a violation', () => {
-  const refused: Line[] = [
+  const rejected: Line[] = [
     [0, 'invoke', 'write', 'k', 'v'],
     [0, 'fail', 'write', 'k', 'v'],
   ];
   assert.equal(
-    overallVerdict(checkRegisters(history(...refused, ...readAs(1, 'k', null)).operations)),
+    overallVerdict(checkRegisters(history(...rejected, ...readAs(1, 'k', null)).operations)),
     'pass',
   );
   assert.equal(
-    overallVerdict(checkRegisters(history(...refused, ...readAs(1, 'k', 'v')).operations)),
+    overallVerdict(checkRegisters(history(...rejected, ...readAs(1, 'k', 'v')).operations)),
     'fail',
   );
 });

@@ -31,9 +31,9 @@ test('a read that waited while its key was written through another node', () => 
 test('a read sent before the write, to another node, or answered before the awakening shows nothing', () => {
   const early = check(['strike'], ['invoke', 'read'], ...overwrite, ['woke'], ['ok', 'read']);
   const elsewhere = check(['strike'], ...overwrite, ['invoke', 'read', 0, 3], ['woke'], ['ok', 'read', 0, 3]);
-  const answered = check(['strike'], ...overwrite, ['invoke', 'read'], ['ok', 'read'], ['woke']);
+  const replied = check(['strike'], ...overwrite, ['invoke', 'read'], ['ok', 'read'], ['woke']);
   const written = check(...overwrite, ['strike'], ['invoke', 'read'], ['woke'], ['ok', 'read']);
-  for (const [result] of [early, elsewhere, answered, written]) assert.equal(result?.verdict, 'invalid');
+  for (const [result] of [early, elsewhere, replied, written]) assert.equal(result?.verdict, 'invalid');
 });
 
 test('of a run in which nobody slept there is nothing to say', () => {

@@ -7,17 +7,17 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { Server } from '@grpc/grpc-js';
-import { type CertifiedKey, issueCertificate, makeAuthority } from '../../src/join/certificate-authority.js';
+import { type CertificateAndKey, createCa, issueCertificate } from '../../src/join/certificate-authority.js';
 import { renewCertificate } from '../../src/join/certificate-renewal.js';
 import { joinCluster } from '../../src/join/join-client.js';
-import { readTicket, writeTicket } from '../../src/join/join-token.js';
-import { endingCertificates } from '../../src/pm/health/risks.js';
+import { createJoinToken, parseJoinToken } from '../../src/join/join-token.js';
+import { expiringCertificateRisks } from '../../src/pm/health/risks.js';
 import type { NodeRecord } from '../../src/pm/model.js';
-import { Joins } from '../../src/pm/services/joins.js';
+import { JoinHandler } from '../../src/pm/services/joins.js';
 import { AdminClient } from '../../src/rpc/admin/admin-client.js';
 import { listenGrpc } from '../../src/rpc/grpc/grpc-listener.js';
 import { decodeReport, encodeReport } from '../../src/rpc/placement/placement-wire.js';
-import { securityOf } from '../../src/rpc/security/credentials.js';
+import { loadSecurityFromSettings } from '../../src/rpc/security/credentials.js';
 import { realEnv } from '../pm/real.js';
 import { address as nodeAddress } from '../pm/world.js';
 
@@ -31,62 +31,62 @@ const NODES = ['old', 'lost'].map((name, at) => ({
 }));
 
 interface Cluster {
-  readonly authority: CertifiedKey;
+  readonly ca: CertificateAndKey;
   readonly address: string;
-  ticket(untilMs?: number): string;
+  joinToken(untilMs?: number): string;
 }
 
 /** Its names: `old` lives, `lost` is down. */
 async function startCluster(t: TestContext): Promise<Cluster> {
-  const authority = await makeAuthority(NOW_MS);
-  const member = await issueCertificate(authority, 'old', NOW_MS);
-  const security = securityOf(filesWith(t, member, authority));
-  const joins = new Joins({
+  const ca = await createCa(NOW_MS);
+  const member = await issueCertificate(ca, 'old', NOW_MS);
+  const security = loadSecurityFromSettings(filesWith(t, member, ca));
+  const joins = new JoinHandler({
     ...{ env: realEnv, security, otherLeader: () => undefined },
-    files: { ...filesWith(t, member, authority), clusterToken: 'the-token' },
+    files: { ...filesWith(t, member, ca), clusterToken: 'the-token' },
     members: () => ({ nodes: NODES, isLivenessKnown: true, isAlive: (nodeId) => nodeId === 1 }),
     managers: () => ['10.0.0.1:9300', '10.0.0.2:9300'],
   });
   const [members, uncertified] = [new Server(), new Server()];
   joins.serveOn(members, uncertified);
   const listener = await listenGrpc(members, {
-    ...{ host: '127.0.0.1', port: 0, security, what: 'the port', uncertified },
+    ...{ host: '127.0.0.1', port: 0, security, portName: 'the port', uncertified },
   });
   t.after(() => listener.close());
   const address = `127.0.0.1:${listener.port}`;
   return {
-    ...{ authority, address },
-    ticket: (untilMs = NOW_MS + DAY_MS) => writeTicket(authority, untilMs, [address]),
+    ...{ ca, address },
+    joinToken: (untilMs = NOW_MS + DAY_MS) => createJoinToken(ca, untilMs, [address]),
   };
 }
 
-/** Files of a process that shows the certificate `shown` and trusts `authority`. */
-function filesWith(t: TestContext, shown: CertifiedKey, authority: CertifiedKey) {
-  const folder = mkdtempSync(join(tmpdir(), 'talus-join-'));
-  t.after(() => rmSync(folder, { recursive: true }));
+/** Files of a process that shows the certificate `shown` and trusts `ca`. */
+function filesWith(t: TestContext, shown: CertificateAndKey, ca: CertificateAndKey) {
+  const directory = mkdtempSync(join(tmpdir(), 'talus-join-'));
+  t.after(() => rmSync(directory, { recursive: true }));
   const file = (name: string, text: string): string => {
-    writeFileSync(join(folder, name), text);
-    return join(folder, name);
+    writeFileSync(join(directory, name), text);
+    return join(directory, name);
   };
-  const own = file('own', shown.key + shown.certificate + authority.certificate);
+  const own = file('own', shown.key + shown.certificate + ca.certificate);
   return {
     ...{ tlsCertFile: own, tlsKeyFile: own },
-    tlsCaFile: file('ca', authority.certificate),
-    tlsCaKeyFile: file('ca-key', authority.key),
+    tlsCaFile: file('ca', ca.certificate),
+    tlsCaKeyFile: file('ca-key', ca.key),
   };
 }
 
 test('a ticket lets machines in, each under a name of its own', async (t) => {
-  const { authority, address, ticket } = await startCluster(t);
-  const read = readTicket(ticket());
+  const { ca, address, joinToken } = await startCluster(t);
+  const read = parseJoinToken(joinToken());
   const enter = (name: string, isNameChosen: boolean) =>
     joinCluster(read, read.addresses, { name, isNameChosen }, realEnv);
   const welcome = await enter('ubuntu', false);
   assert.deepEqual(welcome, {
     name: 'ubuntu',
     clusterToken: 'the-token',
-    authorityCertificate: authority.certificate,
-    authorityKey: authority.key,
+    authorityCertificate: ca.certificate,
+    authorityKey: ca.key,
     managers: ['10.0.0.1:9300', '10.0.0.2:9300'],
     nodesCarryManager: true,
     manager: address,
@@ -105,23 +105,29 @@ test('a ticket lets machines in, each under a name of its own', async (t) => {
 
 test('a ticket that is over, or of another cluster, or cut, is refused with what to do', async (t) => {
   const [here, elsewhere] = [await startCluster(t), await startCluster(t)];
-  const enter = (ticket: string) => joinCluster(readTicket(ticket), [here.address], ANY, realEnv);
-  await assert.rejects(enter(here.ticket(NOW_MS - 60_000)), /was valid until .*talus ticket/);
-  await assert.rejects(enter(elsewhere.ticket()), /belongs to another cluster than the ticket/);
-  const forged = { certificate: here.authority.certificate, key: elsewhere.authority.key };
+  const enter = (joinToken: string) => joinCluster(parseJoinToken(joinToken), [here.address], ANY, realEnv);
+  await assert.rejects(enter(here.joinToken(NOW_MS - 60_000)), /was valid until .*talus ticket/);
+  await assert.rejects(enter(elsewhere.joinToken()), /belongs to another cluster than the ticket/);
+  const forged = { certificate: here.ca.certificate, key: elsewhere.ca.key };
   await assert.rejects(
-    enter(writeTicket(forged, NOW_MS + DAY_MS, [here.address])),
+    enter(createJoinToken(forged, NOW_MS + DAY_MS, [here.address])),
     /is not one of this cluster/,
   );
-  for (const text of [here.ticket().slice(0, -1), `x${here.ticket()}`, here.ticket().slice(5), '', 't1_'])
-    assert.throws(() => readTicket(text), /no whole ticket/, text);
+  for (const text of [
+    here.joinToken().slice(0, -1),
+    `x${here.joinToken()}`,
+    here.joinToken().slice(5),
+    '',
+    't1_',
+  ])
+    assert.throws(() => parseJoinToken(text), /no whole ticket/, text);
 });
 
 test('the other addresses of a ticket serve where the first is lost', async (t) => {
-  const { address, ticket } = await startCluster(t);
+  const { address, joinToken } = await startCluster(t);
   const closed = await closedPort();
   const { managers } = await joinCluster(
-    readTicket(ticket()),
+    parseJoinToken(joinToken()),
     [`127.0.0.1:${closed}`, address],
     ANY,
     realEnv,
@@ -130,7 +136,7 @@ test('the other addresses of a ticket serve where the first is lost', async (t) 
 });
 
 test('what is no cluster is named, and hears nothing of the ticket', async (t) => {
-  const { ticket } = await startCluster(t);
+  const { joinToken } = await startCluster(t);
   let heard = '';
   const plain = createServer((socket) => {
     socket.on('data', (bytes) => {
@@ -142,7 +148,7 @@ test('what is no cluster is named, and hears nothing of the ticket', async (t) =
   await new Promise<void>((resolve) => plain.listen(0, '127.0.0.1', resolve));
   t.after(() => plain.close());
   const { port } = plain.address() as { port: number };
-  const read = readTicket(ticket());
+  const read = parseJoinToken(joinToken());
   await assert.rejects(joinCluster(read, [`127.0.0.1:${port}`], ANY, realEnv), /speaks no TLS/);
   assert.ok(heard !== '' && !heard.includes(read.secret.toString('latin1')));
   await assert.rejects(
@@ -152,40 +158,42 @@ test('what is no cluster is named, and hears nothing of the ticket', async (t) =
 });
 
 test('without a certificate nothing but joining is answered', async (t) => {
-  const { address, authority } = await startCluster(t);
-  const stranger = await issueCertificate(await makeAuthority(NOW_MS), 'old', NOW_MS);
-  const security = securityOf(filesWith(t, stranger, authority));
+  const { address, ca } = await startCluster(t);
+  const stranger = await issueCertificate(await createCa(NOW_MS), 'old', NOW_MS);
+  const security = loadSecurityFromSettings(filesWith(t, stranger, ca));
   const admin = new AdminClient({ addresses: [address], security, env: realEnv });
   t.after(() => admin.close());
   await assert.rejects(admin.listNodes(), /show certificates: run the command on one of its machines/);
 });
 
 test('a process renews its certificate in time, and no other that somebody gave it', async (t) => {
-  const authority = await makeAuthority(NOW_MS);
-  const files = filesWith(t, await issueCertificate(authority, 'one', NOW_MS), authority);
+  const ca = await createCa(NOW_MS);
+  const files = filesWith(t, await issueCertificate(ca, 'one', NOW_MS), ca);
   assert.equal(await renewCertificate(files, NOW_MS + 200 * DAY_MS), false);
   assert.equal(await renewCertificate(files, NOW_MS + 300 * DAY_MS), true);
   const renewed = new X509Certificate(readFileSync(files.tlsCertFile));
   assert.equal(renewed.subject, 'CN=one');
   assert.ok(Date.parse(renewed.validTo) > NOW_MS + 600 * DAY_MS);
-  securityOf(files);
-  const operators = filesWith(t, authority, authority);
+  loadSecurityFromSettings(files);
+  const operators = filesWith(t, ca, ca);
   assert.equal(await renewCertificate(operators, NOW_MS + 29 * 365 * DAY_MS), false);
 });
 
 test('a certificate that nobody renews is at risk in its last month', async (t) => {
-  const authority = await makeAuthority(NOW_MS);
-  const security = securityOf(filesWith(t, await issueCertificate(authority, 'one', NOW_MS), authority));
+  const ca = await createCa(NOW_MS);
+  const security = loadSecurityFromSettings(filesWith(t, await issueCertificate(ca, 'one', NOW_MS), ca));
   const report = { nodeId: 1, epoch: 1, pid: 1, replicas: [], goneGroupIds: [] };
   const { certificateEndsMs } = decodeReport(encodeReport(report, undefined, security.certificateEndsMs));
   const nodes = [{ nodeId: 1, name: 'one' } as NodeRecord];
   const risksAfter = (days: number): readonly string[] =>
-    endingCertificates({ nodes }, { certificateEndsMs: () => certificateEndsMs }, NOW_MS + days * DAY_MS).map(
-      ({ text }) => text,
-    );
+    expiringCertificateRisks(
+      { nodes },
+      { certificateEndsMs: () => certificateEndsMs },
+      NOW_MS + days * DAY_MS,
+    ).map(({ text }) => text);
   assert.deepEqual(risksAfter(300), []);
   assert.match(risksAfter(360)[0]!, /^the certificate of one \(1\) ends in [45] days: /);
-  assert.deepEqual(endingCertificates({ nodes }, { certificateEndsMs: () => undefined }, NOW_MS), []);
+  assert.deepEqual(expiringCertificateRisks({ nodes }, { certificateEndsMs: () => undefined }, NOW_MS), []);
 });
 
 async function closedPort(): Promise<number> {

@@ -9,19 +9,19 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { connect } from 'node:tls';
 import { Server, type sendUnaryData } from '@grpc/grpc-js';
-import { withAdmin } from '../../src/cli/common/admin-client.js';
+import { withAdminClient } from '../../src/cli/common/admin-client.js';
 import { targetAddress } from '../../src/cli/data-transfer/import.js';
-import { Client } from '../../src/import-export/client/resp-client.js';
-import { type CertifiedKey, issueCertificate, makeAuthority } from '../../src/join/certificate-authority.js';
-import { keepCertificate, renewCertificate } from '../../src/join/certificate-renewal.js';
-import { followClientTls } from '../../src/node/clients/auth/tls.js';
+import { RespClient } from '../../src/import-export/client/resp-client.js';
+import { type CertificateAndKey, createCa, issueCertificate } from '../../src/join/certificate-authority.js';
+import { renewCertificate, startCertificateRenewal } from '../../src/join/certificate-renewal.js';
+import { watchClientTls } from '../../src/node/clients/auth/tls.js';
 import { DEFAULT_CONNECTION_LIMITS } from '../../src/resp/limits.js';
 import { OK } from '../../src/resp/reply.js';
 import { RespServer, type RespServerOptions } from '../../src/resp/server.js';
 import { adminService } from '../../src/rpc/admin/admin-wire.js';
 import { listenGrpc } from '../../src/rpc/grpc/grpc-listener.js';
-import { securityOf } from '../../src/rpc/security/credentials.js';
-import { followSecretFiles } from '../../src/rpc/security/secret-files.js';
+import { loadSecurityFromSettings } from '../../src/rpc/security/credentials.js';
+import { watchSecretFiles } from '../../src/rpc/security/secret-files.js';
 import { type Env, pause } from '../../src/runtime/env.js';
 import { realEnv } from '../pm/real.js';
 
@@ -60,12 +60,12 @@ function keyFiles(t: TestContext) {
     tlsCaKeyFile: join(directory, 'ca-key'),
     clusterTokenFile: join(directory, 'token'),
   };
-  const write = async (authority: CertifiedKey, name = 'node', issuedMs = NOW_MS): Promise<void> => {
-    const { certificate, key } = await issueCertificate(authority, name, issuedMs);
+  const write = async (ca: CertificateAndKey, name = 'node', issuedMs = NOW_MS): Promise<void> => {
+    const { certificate, key } = await issueCertificate(ca, name, issuedMs);
     writeFileSync(files.tlsCertFile, certificate);
     writeFileSync(files.tlsKeyFile, key);
-    writeFileSync(files.tlsCaFile, authority.certificate);
-    writeFileSync(files.tlsCaKeyFile, authority.key);
+    writeFileSync(files.tlsCaFile, ca.certificate);
+    writeFileSync(files.tlsCaKeyFile, ca.key);
   };
   return { directory, files, write };
 }
@@ -90,11 +90,11 @@ async function startRespServer(t: TestContext, options: Partial<RespServerOption
 test('for three years a process has a valid certificate and the current token, also after its clock was wrong', async (t) => {
   const { directory, files, write } = keyFiles(t);
   const time = new ManualTime();
-  await write(await makeAuthority(NOW_MS));
+  await write(await createCa(NOW_MS));
   writeFileSync(files.clusterTokenFile, 'first');
-  const security = securityOf({ ...files, clusterToken: 'first' });
-  keepCertificate(files, time.env);
-  followSecretFiles(files, security, time.env);
+  const security = loadSecurityFromSettings({ ...files, clusterToken: 'first' });
+  startCertificateRenewal(files, time.env);
+  watchSecretFiles(files, security, time.env);
   const [names, timers] = [readdirSync(directory), time.timers.size];
   for (let month = 1; month <= 36; month++) {
     const wrongByMs = [0, 10 * YEAR_MS, 0, -50 * YEAR_MS, 0, -DAY_MS][month % 18] ?? 0;
@@ -110,7 +110,7 @@ test('for three years a process has a valid certificate and the current token, a
 test('a cluster that was founded with a wrong clock has valid certificates once the clock is corrected', async (t) => {
   for (const foundedMs of [NOW_MS + 10 * YEAR_MS, DAY_MS]) {
     const { files, write } = keyFiles(t);
-    await write(await makeAuthority(foundedMs), 'node', foundedMs);
+    await write(await createCa(foundedMs), 'node', foundedMs);
     assert.equal(await renewCertificate(files, NOW_MS), true);
     for (const file of [files.tlsCaFile, files.tlsCertFile]) assert.ok(isValidAt(readFileSync(file), NOW_MS));
   }
@@ -126,9 +126,9 @@ test('certificates pass strict verification, and an authority without a key iden
     execFileSync('openssl', words, { stdio: 'pipe' }).toString();
   const verify = (...flags: string[]) =>
     openssl('verify', ...flags, '-CAfile', files.tlsCaFile, files.tlsCertFile);
-  const { key } = await makeAuthority(NOW_MS).then(async (authority) => {
-    await write(authority);
-    return authority;
+  const { key } = await createCa(NOW_MS).then(async (ca) => {
+    await write(ca);
+    return ca;
   });
   assert.match(verify('-x509_strict'), /: OK/);
   for (const id of ['none', '0123456789abcdef']) {
@@ -144,9 +144,9 @@ test('certificates pass strict verification, and an authority without a key iden
 
 test('new clients are shown a replaced certificate, once its key has been replaced too', async (t) => {
   const { files, write } = keyFiles(t);
-  const [time, authority] = [new ManualTime(), await makeAuthority(NOW_MS)];
-  await write(authority, 'first');
-  const tls = followClientTls(
+  const [time, ca] = [new ManualTime(), await createCa(NOW_MS)];
+  await write(ca, 'first');
+  const tls = watchClientTls(
     { respTlsCertFile: files.tlsCertFile, respTlsKeyFile: files.tlsKeyFile },
     time.env,
   )!;
@@ -156,7 +156,7 @@ test('new clients are shown a replaced certificate, once its key has been replac
     const socket = connect({
       host: '127.0.0.1',
       port,
-      ca: authority.certificate,
+      ca: ca.certificate,
       servername: 'member.talus.internal',
     });
     await once(socket, 'secureConnect');
@@ -164,7 +164,7 @@ test('new clients are shown a replaced certificate, once its key has been replac
     socket.destroy();
     return subject;
   };
-  const next = await issueCertificate(authority, 'second', NOW_MS);
+  const next = await issueCertificate(ca, 'second', NOW_MS);
   writeFileSync(files.tlsCertFile, next.certificate);
   assert.equal(await shownName(), 'CN=first');
   writeFileSync(files.tlsKeyFile, next.key);
@@ -176,20 +176,20 @@ test('a running admin command reaches a server whose authority and token were re
 }, async (t) => {
   const { files, write } = keyFiles(t);
   const serve = async (clusterToken: string, port: number) => {
-    await write(await makeAuthority(NOW_MS));
+    await write(await createCa(NOW_MS));
     writeFileSync(files.clusterTokenFile, clusterToken);
-    const security = securityOf({ ...files, clusterToken });
+    const security = loadSecurityFromSettings({ ...files, clusterToken });
     const server = new Server();
     server.addService(adminService(), {
       ListNodes: ({ metadata }: Call, done: sendUnaryData<object>) =>
-        security.admits(metadata) ? done(null, { nodes: [] }) : done(new Error('wrong token')),
+        security.isAuthorized(metadata) ? done(null, { nodes: [] }) : done(new Error('wrong token')),
     });
-    const listener = await listenGrpc(server, { host: '127.0.0.1', port, security, what: 'the port' });
+    const listener = await listenGrpc(server, { host: '127.0.0.1', port, security, portName: 'the port' });
     t.after(() => listener.close());
     return listener;
   };
   const first = await serve('first', 0);
-  await withAdmin({ ...files, pm: [`127.0.0.1:${first.port}`] }, async (client) => {
+  await withAdminClient({ ...files, pm: [`127.0.0.1:${first.port}`] }, async (client) => {
     assert.deepEqual(await client.listNodes(), []);
     await first.close();
     await serve('second', first.port);
@@ -198,16 +198,16 @@ test('a running admin command reaches a server whose authority and token were re
   });
 });
 
-type Call = { readonly metadata: Parameters<ReturnType<typeof securityOf>['admits']>[0] };
+type Call = { readonly metadata: Parameters<ReturnType<typeof loadSecurityFromSettings>['isAuthorized']>[0] };
 
 test('an import reads its password file for each connection, and keeps a password while the file is missing', async (t) => {
   const { clusterTokenFile: file } = keyFiles(t).files;
   const passwords: string[] = [];
   const { port } = await startRespServer(t, {
     open: () => ({
-      execute: (argv, answer) => {
+      execute: (argv, reply) => {
         if (String(argv[0]) === 'AUTH') passwords.push(String(argv.at(-1)));
-        answer(OK);
+        reply(OK);
         return 'go';
       },
       closed: () => {},
@@ -217,7 +217,7 @@ test('an import reads its password file for each connection, and keeps a passwor
   const address = targetAddress(`127.0.0.1:${port}`, {}, file);
   for (const change of [() => rmSync(file), () => writeFileSync(file, 'second')]) {
     change();
-    (await Client.open(address)).close();
+    (await RespClient.open(address)).close();
   }
   assert.deepEqual(passwords, ['first', 'second']);
 });

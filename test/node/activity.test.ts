@@ -2,23 +2,26 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Registry } from 'prom-client';
-import { findRow } from '../../src/commands/core/command-table.js';
+import { lookupCommand } from '../../src/commands/core/command-table.js';
 import { ActivityReader } from '../../src/node/admin/activity.js';
 import { commandMetrics } from '../../src/node/stats/command-metrics.js';
 import { CommandStats } from '../../src/node/stats/command-stats.js';
 import { SlowLog } from '../../src/node/stats/slow-log.js';
 import { bulk, error } from '../../src/resp/reply.js';
 
-const CALLER = { connection: { remoteAddress: '127.0.0.1:1' }, name: '', current: { databaseId: 0 } };
+const CALLER = { connection: { remoteAddress: '127.0.0.1:1' }, name: '', context: { databaseId: 0 } };
 
 class World {
   nowMs = 1000;
-  readonly commandStats = new CommandStats({ monotonicMs: () => this.nowMs, latelyMs: () => this.nowMs });
+  readonly commandStats = new CommandStats({
+    monotonicMs: () => this.nowMs,
+    cachedMonotonicMs: () => this.nowMs,
+  });
   readonly slowCalls = new SlowLog({ slowlogLogSlowerThan: 0, slowlogMaxLen: 128 }, () => this.nowMs);
   readonly runCounts = new Map([[7, { runs: 0 }]]);
   isLeader = true;
   isSampling = false;
-  sample = (isSampling: boolean): void => {
+  setSampling = (isSampling: boolean): void => {
     this.isSampling = isSampling;
   };
   readonly reader = new ActivityReader({
@@ -26,9 +29,9 @@ class World {
       ...{ commandStats: this.commandStats, slowCalls: this.slowCalls, costs: this },
       hotKeys: { isOn: false, report: undefined, start: () => {}, stop: () => {}, reset: () => {} },
     },
-    figures: {
+    stats: {
       cpu: () => ({ user: this.nowMs * 500, system: 0 }),
-      loop: () => ({ turns: 0, busyMs: this.nowMs / 4 }),
+      loop: () => ({ iterations: 0, busyMs: this.nowMs / 4 }),
       machineIdleMs: () => this.nowMs * 2,
       memoryBytes: () => 100,
       connections: () => 2,
@@ -43,7 +46,7 @@ class World {
   });
 
   call(name: string, micros: number, reply = bulk('x')): void {
-    const answer = this.commandStats.called(findRow([Buffer.from(name)])!, () => {});
+    const answer = this.commandStats.startCall(lookupCommand([Buffer.from(name)])!, () => {});
     this.nowMs += micros / 1000;
     answer(reply);
   }

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { NodeInfo } from '../../src/cluster/topology.js';
-import { peersOf } from '../../src/node/topology/members.js';
+import { peerAddresses } from '../../src/node/topology/members.js';
 
 function node(nodeId: number, peerPort: number, registeredEpoch?: number): NodeInfo {
   const ports = { peerPort, respPort: 1, clusterPort: 2, httpPort: 3 };
@@ -11,7 +11,7 @@ function node(nodeId: number, peerPort: number, registeredEpoch?: number): NodeI
 }
 
 function dialled(nodes: readonly NodeInfo[], self = 9): readonly number[] {
-  return peersOf(nodes, self).map(({ nodeId }) => nodeId);
+  return peerAddresses(nodes, self).map(({ nodeId }) => nodeId);
 }
 
 test('a newcomer at the address of a lost node is dialled, the lost one is not', () => {

@@ -5,7 +5,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { BlockedCall } from '../../src/node/clients/blocked/blocked-call.js';
 import { BlockedCalls } from '../../src/node/routing/blocked-calls.js';
 import type { RouteOutcome, RouteRequest } from '../../src/node/routing/route.js';
-import type { Ending } from '../../src/resp/handler.js';
+import type { Completion } from '../../src/resp/handler.js';
 import { bulk, integer, NULL_ARRAY, type Reply } from '../../src/resp/reply.js';
 import { VirtualClock } from '../pm/virtual-env.js';
 
@@ -20,12 +20,12 @@ class World {
   /** What was asked, what its client was told, and which lines it left; in order. */
   readonly log: string[] = [];
   private readonly asked: { readonly groupId: number; readonly request: RouteRequest }[] = [];
-  refusal: Reply | undefined;
+  rejection: Reply | undefined;
 
   wait(
     groupIds: readonly number[],
     timeoutMs = Number.POSITIVE_INFINITY,
-    runOverSlots?: () => Promise<RouteOutcome>,
+    runCrossSlot?: () => Promise<RouteOutcome>,
   ): BlockedCall {
     let routes = 0;
     const call = new BlockedCall(
@@ -34,23 +34,23 @@ class World {
         calls: this.calls,
         queue: { name: 's', execute: (groupId, request) => this.take(groupId, request) },
         leave: (node, groupId, _session, part) => void this.log.push(`leave ${node} ${groupId} ${part}`),
-        refusal: () => this.refusal,
+        rejection: () => this.rejection,
         // After each split the keys are in the group with the next number.
         route: () => {
           const offset = routes++;
           const argv = [Buffer.from('blpop')];
-          return { parts: groupIds.map((groupId) => ({ groupId: groupId + offset, argv })), runOverSlots };
+          return { parts: groupIds.map((groupId) => ({ groupId: groupId + offset, argv })), runCrossSlot };
         },
         rerouteMsMax: 1000,
       },
       { tableId: 0, kind: 'write', timeoutMs },
       (reply) => void this.log.push(`told ${described(reply)}`),
     );
-    call.begin();
+    call.start();
     return call;
   }
 
-  answer(outcome: RouteOutcome): void {
+  reply(outcome: RouteOutcome): void {
     const { groupId, request } = this.asked.shift()!;
     request.done(outcome, { nodeId: groupId, term: 1 });
   }
@@ -65,7 +65,7 @@ class World {
   }
 }
 
-function described(reply: Ending): string {
+function described(reply: Completion): string {
   if (reply.kind === 'bulk') return reply.bytes.toString();
   return reply.kind === 'error' ? reply.text.split(' ')[0]! : reply.kind;
 }
@@ -75,7 +75,7 @@ test('slots are asked one after the other; then it rests, and goes where somethi
   world.wait([1, 2, 1]);
   for (const part of [0, 1, 2]) {
     assert.equal(world.news, `write ${[1, 2, 1][part]}`);
-    world.answer(NOTHING);
+    world.reply(NOTHING);
   }
   await world.clock.pass(1e9);
   assert.equal(world.news, '');
@@ -83,9 +83,9 @@ test('slots are asked one after the other; then it rests, and goes where somethi
   assert.equal(world.news, 'write 2');
   // It may have come in vain; and what it hears of meanwhile is not forgotten.
   world.calls.wake(1, 's', 2);
-  world.answer(NOTHING);
+  world.reply(NOTHING);
   assert.equal(world.news, 'write 1');
-  world.answer(done('x'));
+  world.reply(done('x'));
   assert.equal(world.news, 'leave 1 1 0, leave 2 2 1, told x');
   assert.equal(world.calls.wake(1, 's', 0), false);
 });
@@ -93,20 +93,20 @@ test('slots are asked one after the other; then it rests, and goes where somethi
 test('time that runs out is told to the millisecond, but not before each slot was asked, nor while one may answer', async () => {
   const world = new World();
   world.wait([1], 1500);
-  world.answer(NOTHING);
+  world.reply(NOTHING);
   await world.clock.pass(1499);
   assert.equal(world.news, 'write 1');
   await world.clock.pass(1);
   assert.equal(world.news, 'leave 1 1 0, told null');
   world.wait([1, 2], 1);
   await world.clock.pass(100);
-  world.answer(NOTHING);
+  world.reply(NOTHING);
   assert.equal(world.news, 'write 1, write 2');
-  world.answer(done('y'));
+  world.reply(done('y'));
   assert.equal(world.news, 'leave 1 1 0, told y');
   const month = 30 * 24 * 3600 * 1000;
   world.wait([1], month);
-  world.answer(NOTHING);
+  world.reply(NOTHING);
   await world.clock.pass(month - 1);
   assert.equal(world.news, 'write 1');
   await world.clock.pass(1);
@@ -116,28 +116,28 @@ test('time that runs out is told to the millisecond, but not before each slot wa
 test('with a leader a client that only waits loses nothing; one whose pop was under way is cut off', async () => {
   const world = new World();
   world.wait([1, 2]);
-  world.answer(NOTHING);
-  world.answer(NOTHING);
+  world.reply(NOTHING);
+  world.reply(NOTHING);
   assert.equal(world.news, 'write 1, write 2');
   world.calls.peerDown(2);
   assert.equal(world.news, 'read 2');
-  world.answer({ kind: 'refused', why: 'noLeader' });
+  world.reply({ kind: 'refused', reason: 'noLeader' });
   await world.clock.pass(100);
   assert.equal(world.news, 'read 2');
   // There is something: now it is taken.
-  world.answer({ kind: 'done', replies: [integer(1)] });
+  world.reply({ kind: 'done', replies: [integer(1)] });
   assert.equal(world.news, 'write 2');
-  world.answer({ kind: 'unknown' });
+  world.reply({ kind: 'unknown' });
   assert.equal(world.news, 'leave 1 1 0, told close');
 });
 
 test('a client that is gone is taken out of its lines, also of one that it enters at that moment', () => {
   const world = new World();
   const call = world.wait([1, 2]);
-  world.answer(NOTHING);
-  call.gone();
+  world.reply(NOTHING);
+  call.onDisconnect();
   assert.equal(world.news, 'write 1, write 2, leave 1 1 0, told close');
-  world.answer(NOTHING);
+  world.reply(NOTHING);
   assert.equal(world.news, 'leave 2 2 1');
 });
 
@@ -146,7 +146,7 @@ test('CLIENT UNBLOCK ends a wait, unless something comes all the same, and only 
   const mayUse = (tableId: number): boolean => tableId === 0;
   world.wait([1]);
   const late = world.calls.unblock('s', 'error', mayUse);
-  world.answer(done('x'));
+  world.reply(done('x'));
   assert.equal(await late, false);
   assert.equal(world.news, 'write 1, told x');
   for (const [by, told] of [
@@ -154,7 +154,7 @@ test('CLIENT UNBLOCK ends a wait, unless something comes all the same, and only 
     ['error', 'UNBLOCKED'],
   ] as const) {
     world.wait([1]);
-    world.answer(NOTHING);
+    world.reply(NOTHING);
     assert.equal(await world.calls.unblock('s', by, () => false), false);
     assert.equal(await world.calls.unblock('s', by, mayUse), true);
     assert.equal(world.news, `write 1, leave 1 1 0, told ${told}`);
@@ -171,11 +171,11 @@ test('a command that needs other slots, too, is run over them, and waits where i
   });
   await turn();
   assert.equal(world.news, 'unit, read 1');
-  world.answer(NOTHING);
+  world.reply(NOTHING);
   world.calls.wake(1, 's', 0);
   await turn();
   assert.equal(world.news, 'unit, read 1');
-  world.answer({ kind: 'done', replies: [integer(1)] });
+  world.reply({ kind: 'done', replies: [integer(1)] });
   await turn();
   assert.equal(world.news, 'unit, leave 1 1 0, told x');
 });
@@ -183,7 +183,7 @@ test('a command that needs other slots, too, is run over them, and waits where i
 test('a node that stops ends what only waits, without an answer', () => {
   const world = new World();
   world.wait([1]);
-  world.answer(NOTHING);
-  world.calls.dropAll();
+  world.reply(NOTHING);
+  world.calls.disconnectAll();
   assert.equal(world.news, 'write 1, leave 1 1 0, told close');
 });

@@ -6,19 +6,19 @@ import { test } from 'node:test';
 import { freePorts } from '../../jepsen-style/ports.js';
 import { runNodeProcess } from '../../src/cli/server/node-process.js';
 import { nodeConfigSchema } from '../../src/node/config/config.js';
-import { bootstrap, bootstrapNotes, verdictOn } from '../../src/node/disk/bootstrap.js';
+import { bootstrap, bootstrapWarnings, decideBootstrap } from '../../src/node/disk/bootstrap.js';
 import { IDENTITY_FILE, TOPOLOGY_FILE } from '../../src/node/identity/data-directory.js';
 import { startTestPm } from '../pm/cluster.js';
-import { eventually, temporaryFolder } from '../pm/real.js';
+import { eventually, temporaryDirectory } from '../pm/real.js';
 
 test('only the answers of all others found a cluster, and one member is enough to join', () => {
   const [fresh, member] = [{ state: 'new' }, { state: 'member' }] as const;
   const silent = { state: 'unknown', address: 'node-3:9300', why: 'refused' } as const;
-  assert.equal(verdictOn([]), 'found');
-  assert.equal(verdictOn([fresh, fresh]), 'found');
-  assert.equal(verdictOn([fresh, silent]), 'wait');
-  assert.equal(verdictOn([fresh, member]), 'join');
-  assert.equal(verdictOn([silent, member]), 'join');
+  assert.equal(decideBootstrap([]), 'found');
+  assert.equal(decideBootstrap([fresh, fresh]), 'found');
+  assert.equal(decideBootstrap([fresh, silent]), 'wait');
+  assert.equal(decideBootstrap([fresh, member]), 'join');
+  assert.equal(decideBootstrap([silent, member]), 'join');
 });
 
 test('a first node founds nothing beside a cluster, nor while another is silent, and can be stopped meanwhile', async (context) => {
@@ -26,7 +26,7 @@ test('a first node founds nothing beside a cluster, nor while another is silent,
   await eventually('leading', () => pm.leadership.isLeading);
   const managerPort = await freePorts([0, 1]);
   const outcomeWith = async (others: readonly string[], stopped = new Promise<void>(() => {})) => {
-    const dataDir = await temporaryFolder(context);
+    const dataDir = await temporaryDirectory(context);
     const settings = { dataDir, manager: true, bootstrap: true, managerPort };
     const config = nodeConfigSchema.parse({ ...settings, pm: [`127.0.0.1:${managerPort}`, ...others] });
     const mayStart = await bootstrap(config, stopped);
@@ -39,13 +39,13 @@ test('a first node founds nothing beside a cluster, nor while another is silent,
 });
 
 test('the log says so where the folder is that of a cluster with a PM process', async (context) => {
-  const dataDir = await temporaryFolder(context);
+  const dataDir = await temporaryDirectory(context);
   const config = nodeConfigSchema.parse({ dataDir, manager: true, bootstrap: true, pm: ['127.0.0.1:9300'] });
-  assert.deepEqual(await bootstrapNotes(config), []);
+  assert.deepEqual(await bootstrapWarnings(config), []);
   await bootstrap(config, new Promise(() => {}));
-  assert.deepEqual(await bootstrapNotes(config), []);
+  assert.deepEqual(await bootstrapWarnings(config), []);
   writeFileSync(join(dataDir, TOPOLOGY_FILE), JSON.stringify({ tables: [{ name: 'default' }] }));
-  assert.match((await bootstrapNotes(config)).join(), /made with a PM process/);
+  assert.match((await bootstrapWarnings(config)).join(), /made with a PM process/);
 });
 
 test('bootstrap without the manager is refused', () =>

@@ -1,24 +1,24 @@
 /** Channels of several nodes, over connections that the test makes and breaks. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { EventClasses } from '../../src/node/pubsub/keyspace-events.js';
-import { Channels } from '../../src/node/pubsub/pubsub.js';
+import { KeyspaceEventConfig } from '../../src/node/pubsub/keyspace-events.js';
+import { PubSub } from '../../src/node/pubsub/pubsub.js';
 import type { Subscriber } from '../../src/node/pubsub/subscriptions.js';
-import { type Topic, topicOf } from '../../src/node/pubsub/topic.js';
-import { decodeChannelFrame, encodeChannelFrame } from '../../src/node/pubsub/wire.js';
+import { type Topic, toTopic } from '../../src/node/pubsub/topic.js';
+import { decodePubSubFrame, encodePubSubFrame } from '../../src/node/pubsub/wire.js';
 import { TopologyView } from '../../src/node/topology/topology-view.js';
 import type { Reply } from '../../src/resp/reply.js';
-import { isAnswer, type Lane } from '../../src/rpc/transport/transport.js';
+import { isResponseStream, type StreamKind } from '../../src/rpc/transport/transport.js';
 import { VirtualClock } from '../pm/virtual-env.js';
 import { table } from './session-world.js';
 
 const topic = (name: string, kind: 'channel' | 'pattern' | 'shard' = 'channel'): Topic =>
-  topicOf(kind, Buffer.from(name));
+  toTopic(kind, Buffer.from(name));
 
 class Ear implements Subscriber {
   readonly heard: string[] = [];
 
-  hear(_topic: Topic, message: Reply): boolean {
+  onMessage(_topic: Topic, message: Reply): boolean {
     const words = message.kind === 'push' ? message.items : [];
     this.heard.push(words.map((word) => (word.kind === 'bulk' ? word.bytes.toString() : '?')).join(' '));
     return true;
@@ -29,9 +29,9 @@ class Ear implements Subscriber {
 class Mesh {
   readonly clock = new VirtualClock();
   readonly up = new Set<string>();
-  readonly nodes = new Map<number, Channels>();
+  readonly nodes = new Map<number, PubSub>();
   featureLevel = 2;
-  private readonly eventsOf = new Map<number, EventClasses>();
+  private readonly eventsOf = new Map<number, KeyspaceEventConfig>();
   /** Sent and not yet arrived, in order. */
   private readonly underWay: (() => void)[] = [];
   frames = 0;
@@ -43,8 +43,8 @@ class Mesh {
   }
 
   start(nodeId: number): void {
-    const send = (to: number, lane: Lane, bytes: Buffer): boolean => {
-      const way = isAnswer(lane) ? `${to}>${nodeId}` : `${nodeId}>${to}`;
+    const send = (to: number, lane: StreamKind, bytes: Buffer): boolean => {
+      const way = isResponseStream(lane) ? `${to}>${nodeId}` : `${nodeId}>${to}`;
       if (!this.up.has(way)) return false;
       this.frames++;
       this.underWay.push(() => {
@@ -52,9 +52,9 @@ class Mesh {
       });
       return true;
     };
-    const events = new EventClasses();
+    const events = new KeyspaceEventConfig();
     this.eventsOf.set(nodeId, events);
-    const channels = new Channels(
+    const channels = new PubSub(
       this.clock.env(nodeId).env,
       { send },
       { nodeId, topology: () => this.topology() },
@@ -64,7 +64,7 @@ class Mesh {
     channels.topologyChanged([1, 2, 3].map((id) => ({ nodeId: id })));
   }
 
-  events(nodeId: number): EventClasses {
+  events(nodeId: number): KeyspaceEventConfig {
     return this.eventsOf.get(nodeId)!;
   }
 
@@ -269,15 +269,15 @@ test('events of keys are told as chosen on any node, to nodes that come later, t
   const ear = new Ear();
   await mesh.subscribe(1, ear, topic('*', 'pattern'));
   const tell = (groupId: number, eventClass: string, event: string): void =>
-    mesh.nodes.get(2)!.tellAll([{ key: Buffer.from('k'), eventClass, event }], groupId);
-  assert.equal(mesh.nodes.get(2)!.keysAreFollowed, false);
+    mesh.nodes.get(2)!.publishNotices([{ key: Buffer.from('k'), eventClass, event }], groupId);
+  assert.equal(mesh.nodes.get(2)!.needsKeyEvents, false);
   tell(1, '$', 'set');
-  one.choose('K$');
+  one.setClusterWide('K$');
   await mesh.settle();
   assert.equal(two.text, '$K');
   tell(1, '$', 'set');
   tell(1, 'g', 'del');
-  two.choose('AE');
+  two.setClusterWide('AE');
   tell(700_001, 'g', 'del');
   await mesh.settle();
   assert.deepEqual(ear.heard, ['pmessage * __keyspace@0__:k set', 'pmessage * __keyevent@7__:del k']);
@@ -294,7 +294,7 @@ test('events of keys are told as chosen on any node, to nodes that come later, t
 
 test('frames are read as they were written', () => {
   const payload = Buffer.from([0, 255, 13, 10]);
-  const name = topicOf('channel', Buffer.from([200, 0, 13]));
+  const name = toTopic('channel', Buffer.from([200, 0, 13]));
   for (const frame of [
     { kind: 'topics', number: 300, isFirst: true, changes: [{ topic: name, isAdded: false }] },
     { kind: 'heard', number: 300 },
@@ -303,6 +303,6 @@ test('frames are read as they were written', () => {
     { kind: 'counts', id: 7, counts: [0, 1000] },
     { kind: 'classes', atMs: 1_700_000_000_000, letters: 'KEA' },
   ] as const) {
-    assert.deepEqual(decodeChannelFrame(encodeChannelFrame(frame)), frame);
+    assert.deepEqual(decodePubSubFrame(encodePubSubFrame(frame)), frame);
   }
 });

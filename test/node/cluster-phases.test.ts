@@ -13,7 +13,7 @@ import type { World } from '../sim/world.js';
 
 /** These send a whole table, by way of files. */
 const COPIES = ['sync', 'psync'];
-const ANSWERS_MS_MAX = 30_000;
+const REPLIES_MS_MAX = 30_000;
 /** For what should not come. */
 const AFTERWARDS_MS = 1000;
 const CONNECT_MS = 20;
@@ -32,7 +32,7 @@ const PHASES: Readonly<Record<string, (world: World) => void>> = {
     for (const machine of world.machines.slice(1)) world.endMachine(machine, 'drop');
   },
   'without PM': ({ placement }) => placement.crash(),
-  'that stops': ({ machines }) => void machines[0]!.node!.resign(500),
+  'that stops': ({ machines }) => void machines[0]!.node!.transferLeaderships(500),
 };
 
 for (const [phase, begin] of Object.entries(PHASES)) {
@@ -52,7 +52,7 @@ for (const [phase, begin] of Object.entries(PHASES)) {
         some.forEach(
           ({ lines }, i) => void connections[at + i]!.send(Buffer.concat(lines.map(encodeCommand))),
         );
-        await world.wait('answers', ANSWERS_MS_MAX, () => some.every(({ isOver }) => isOver)).catch(() => {});
+        await world.wait('answers', REPLIES_MS_MAX, () => some.every(({ isOver }) => isOver)).catch(() => {});
       }
       await pass(world, AFTERWARDS_MS);
       faults.push(...questions.flatMap(({ fault }) => fault ?? []));

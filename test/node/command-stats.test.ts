@@ -1,13 +1,13 @@
 /** What INFO counts of commands: on the road that requests take, and figures that add up. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { findRow } from '../../src/commands/core/command-table.js';
+import { lookupCommand } from '../../src/commands/core/command-table.js';
 import { CommandStats } from '../../src/node/stats/command-stats.js';
 import { Rates } from '../../src/node/stats/rates.js';
 import { bulk, error } from '../../src/resp/reply.js';
 import { SessionWorld, table } from './session-world.js';
 
-const rowOf = (name: string) => findRow([Buffer.from(name)])!;
+const rowOf = (name: string) => lookupCommand([Buffer.from(name)])!;
 
 test('a session counts calls, mistakes, and what it refuses before it runs', async () => {
   const world = new SessionWorld(table(0, 'default', 4));
@@ -39,11 +39,11 @@ test('what a script calls counts as well, its errors once', async () => {
 
 test('percentiles are those of the latencies, to an eighth', () => {
   let nowMs = 0;
-  const stats = new CommandStats({ monotonicMs: () => nowMs, latelyMs: () => nowMs });
+  const stats = new CommandStats({ monotonicMs: () => nowMs, cachedMonotonicMs: () => nowMs });
   for (let call = 1; call <= 1000; call++) {
-    const answer = stats.called(rowOf('get'), () => {});
+    const reply = stats.startCall(rowOf('get'), () => {});
     nowMs += call / 1000;
-    answer(bulk('x'));
+    reply(bulk('x'));
   }
   const [[name, line] = assert.fail()] = stats.latencySection([50, 99, 99.9]);
   assert.equal(name, 'latency_percentiles_usec_get');
@@ -54,13 +54,13 @@ test('percentiles are those of the latencies, to an eighth', () => {
 });
 
 test('who waits in a command that makes wait is blocked; codes that nobody knows are bounded', () => {
-  const stats = new CommandStats({ monotonicMs: () => 0, latelyMs: () => 0 });
-  const answer = stats.called(rowOf('wait'), () => {});
-  stats.called(rowOf('get'), () => {});
-  assert.equal(stats.waiting, 1);
-  answer(bulk(''));
-  assert.equal(stats.waiting, 0);
-  for (let code = 0; code < 1000; code++) stats.rejected(undefined, error(`CODE${code} x`));
+  const stats = new CommandStats({ monotonicMs: () => 0, cachedMonotonicMs: () => 0 });
+  const reply = stats.startCall(rowOf('wait'), () => {});
+  stats.startCall(rowOf('get'), () => {});
+  assert.equal(stats.waitCommandCount, 1);
+  reply(bulk(''));
+  assert.equal(stats.waitCommandCount, 0);
+  for (let code = 0; code < 1000; code++) stats.recordRejection(undefined, error(`CODE${code} x`));
   const section = stats.errorSection();
   assert.ok(section.length < 200);
   assert.ok(section.some(([name]) => name === 'errorstat_OTHER'));

@@ -37,7 +37,7 @@ test('SLOT-STATS puts slots in the order of a figure, and says what it does not 
     await client.send('CLUSTER GETKEYSINSLOT 3300 9', 'CLUSTER GETKEYSINSLOT 15495 0'),
     '*1|$4|{b}1|*0',
   );
-  for (const [words, why] of [
+  for (const [words, reason] of [
     ['SLOTSRANGE 5 4', /^-ERR Start slot number 5 is greater than end slot number 4/],
     ['SLOTSRANGE 0 16384', /^-ERR Invalid or out of range slot/],
     ['ORDERBY constructor', /^-ERR Unrecognized sort metric for ORDERBY/],
@@ -46,7 +46,7 @@ test('SLOT-STATS puts slots in the order of a figure, and says what it does not 
     ['ORDERBY key-count ASC DESC', /^-ERR Multiple filters of the same type are disallowed/],
     ['SLOTS 5', /^-ERR unknown subcommand or wrong number of arguments/],
   ] as const)
-    assert.match(await client.send(`CLUSTER SLOT-STATS ${words}`), why);
+    assert.match(await client.send(`CLUSTER SLOT-STATS ${words}`), reason);
 });
 
 test('HOTKEYS finds the keys that take most, scripts and transactions included, from START to STOP', async () => {
@@ -80,7 +80,7 @@ test('HOTKEYS looks at chosen slots, at one command of many, and for as long as 
   const all = Number(/net-bytes-all-commands-selected-slots\|:(\d+)/.exec(reply)?.[1]);
   assert.equal(all, 50 * (22 + 5));
   assert.ok(bytes > all / 2 && bytes < all * 1.5, `${bytes} of ${all}`);
-  for (const [words, why] of [
+  for (const [words, reason] of [
     ['', /^-ERR METRICS parameter is required/],
     ['METRICS 3 CPU', /^-ERR METRICS count must be > 0 and <= 2/],
     ['METRICS 2 CPU CPU', /^-ERR METRICS CPU defined more than once!/],
@@ -90,7 +90,7 @@ test('HOTKEYS looks at chosen slots, at one command of many, and for as long as 
     ['METRICS 1 CPU SLOTS 2 1 1', /^-ERR duplicate slot number/],
     ['METRICS 1 CPU NET', /^-ERR syntax error/],
   ] as const)
-    assert.match(await client.send(`HOTKEYS START ${words}`.trim()), why);
+    assert.match(await client.send(`HOTKEYS START ${words}`.trim()), reason);
   assert.match(
     await world.connect().send('HOTKEYS START METRICS 1 CPU SLOTS 1 1'),
     /^-ERR SLOTS parameter cannot be used in non-cluster mode/,

@@ -61,13 +61,13 @@ test('after a SELECT that failed nothing reaches the table before it: clients ca
   const world = new SessionWorld(table(0, 'default', 2), table(1, 'orders', 1, await hashPassword('secret')));
   const client = world.connect();
   await client.send('SET k default');
-  for (const [select, why] of [
+  for (const [select, reason] of [
     ['SELECT 99', /^-ERR DB index is out of range/],
     ['SELECT ninety', /^-ERR invalid DB index/],
     ['SELECT orders', /^-NOAUTH /],
     ['SELECT', /^-ERR wrong number of arguments/],
   ] as const) {
-    assert.match(await client.send(select), why);
+    assert.match(await client.send(select), reason);
     assert.equal(await client.send('FLUSHDB', 'GET k', 'PING'), `${NOT_SELECTED}|${NOT_SELECTED}|+PONG`);
     assert.equal(await client.send('SELECT 0', 'GET k'), '+OK|$7|default');
   }

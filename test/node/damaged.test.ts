@@ -6,21 +6,21 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import type { GroupInfo, GroupMember } from '../../src/cluster/topology.js';
-import { DAMAGE_FILE, DamageNotes } from '../../src/node/replicas/corrupt-replicas.js';
-import { Removals } from '../../src/node/replicas/replica-gc.js';
+import { CORRUPTION_FILE, CorruptionLog } from '../../src/node/replicas/corrupt-replicas.js';
+import { ReplicaGc } from '../../src/node/replicas/replica-gc.js';
 import { Replicas } from '../../src/node/replicas/replicas.js';
-import type { RemovalAnswer } from '../../src/node/routing/forwarder.js';
+import type { RemovalProof } from '../../src/node/routing/forwarder.js';
 import { TopologyView } from '../../src/node/topology/topology-view.js';
 import type { MemberId, Message } from '../../src/raft/message.js';
 import type { Reply } from '../../src/resp/reply.js';
 import { stateMachine } from '../../src/scripting/state-machine.js';
 import { Checkpointer } from '../../src/slot/checkpoint/checkpointer.js';
-import { PartedEngine } from '../../src/slot/engine/range-mapped-engine.js';
-import { decodeDescriptor, memberOf } from '../../src/slot/model/replica-descriptor.js';
-import { Pump } from '../../src/slot/raft-scheduler.js';
+import { RangeMappedEngine } from '../../src/slot/engine/range-mapped-engine.js';
+import { decodeDescriptor, toMemberId } from '../../src/slot/model/replica-descriptor.js';
+import { RaftScheduler } from '../../src/slot/raft-scheduler.js';
 import { SharedPool } from '../../src/slot/state/pool/shared-pool.js';
 import type { RecoveredReplica } from '../../src/storage/binlog/binlog.js';
-import { DamageError } from '../../src/storage/corruption.js';
+import { CorruptionError } from '../../src/storage/corruption.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
 import { VirtualClock } from '../pm/virtual-env.js';
 import { SimFiles } from '../sim/sim-files.js';
@@ -30,35 +30,35 @@ import { recoveredReplica } from './recovered.js';
 
 const SELF = 1;
 const GROUP = 10;
-const FIRST = memberOf(SELF, 0);
-const SECOND = memberOf(SELF, 1);
+const FIRST = toMemberId(SELF, 0);
+const SECOND = toMemberId(SELF, 1);
 
 class Ground {
   readonly clock = new VirtualClock();
   readonly env = this.clock.env(1).env;
   readonly events: string[] = [];
   readonly binlog = new HandBinlog((what) => void this.events.push(what));
-  readonly engine = new PartedEngine(new MemoryEngine());
+  readonly engine = new RangeMappedEngine(new MemoryEngine());
   readonly checkpointer = new Checkpointer(this.env, this.engine, CHECKPOINT, 0, fail);
-  readonly pump = new Pump<Reply>(this.env, this.binlog, 10, fail, () => {});
-  readonly notes: DamageNotes;
+  readonly scheduler = new RaftScheduler<Reply>(this.env, this.binlog, 10, fail, () => {});
+  readonly notes: CorruptionLog;
   readonly replicas: Replicas;
   private epoch = 0;
 
   constructor(readonly files = new SimFiles()) {
-    this.notes = new DamageNotes(files);
+    this.notes = new CorruptionLog(files);
     this.replicas = new Replicas({
       env: this.env,
       engine: this.engine,
       binlog: this.binlog,
-      pump: this.pump,
+      scheduler: this.scheduler,
       checkpointer: this.checkpointer,
-      machineIn: () => stateMachine,
+      stateMachineFor: () => stateMachine,
       settings: SETTINGS,
       pool: new SharedPool(SETTINGS),
       snapshots: noSnapshots(),
-      post: (to, _groupId, message) => void this.events.push(`to ${to}: ${message.kind}`),
-      leaderHeard: () => {},
+      sendRaftMessage: (to, _groupId, message) => void this.events.push(`to ${to}: ${message.kind}`),
+      onLeaderDiscovered: () => {},
       statusChanged: () => {},
       isDown: () => false,
       announceBusy: () => {},
@@ -66,11 +66,11 @@ class Ground {
       featureLevel: () => FEATURE_LEVEL,
       wakeClient: () => true,
       entryApplied: () => {},
-      channels: () => ({ tellAll: () => {}, copiesAreOld: () => {}, keysAreFollowed: false }),
-      notes: this.notes,
+      channels: () => ({ publishNotices: () => {}, invalidateKeys: () => {}, needsKeyEvents: false }),
+      corruptionLog: this.notes,
       fatal: fail,
     });
-    this.pump.start();
+    this.scheduler.start();
   }
 
   get here(): MemberId[] {
@@ -79,7 +79,7 @@ class Ground {
 
   /** Why its damaged replicas are. */
   get found(): string[] {
-    return [...this.replicas.damaged.all].map(({ why }) => why);
+    return [...this.replicas.corrupt.all].map(({ reason }) => reason);
   }
 
   get tombstones(): number[] {
@@ -94,7 +94,7 @@ class Ground {
   }
 
   follow(...groups: readonly GroupInfo[]): Promise<void> {
-    return this.clock.settle(this.replicas.follow(this.view(...groups), SELF));
+    return this.clock.settle(this.replicas.applyTopology(this.view(...groups), SELF));
   }
 
   async call(to: MemberId): Promise<void> {
@@ -104,8 +104,8 @@ class Ground {
   }
 }
 
-function fail(why: unknown): void {
-  assert.fail(String(why));
+function fail(reason: unknown): void {
+  assert.fail(String(reason));
 }
 
 function group(incarnation: number, groupId = GROUP, nodes: readonly number[] = [1, 2, 3]): GroupInfo {
@@ -122,8 +122,8 @@ function recovered(replicaId: number, more: Partial<RecoveredReplica>, groupId =
 
 test('a damaged replica says nothing, is told as lost, and goes on the word of any leader; then the new member is born', async () => {
   const ground = new Ground();
-  await ground.replicas.reopen(recovered(1, { damaged: 'segment 3 at 77' }), undefined);
-  await ground.replicas.settleDamage(ground.view(group(0)), SELF);
+  await ground.replicas.reopen(recovered(1, { corruptionReason: 'segment 3 at 77' }), undefined);
+  await ground.replicas.finishRecovery(ground.view(group(0)), SELF);
   await ground.follow(group(0));
   assert.deepEqual(ground.found, ['segment 3 at 77']);
   assert.deepEqual(ground.replicas.lostMembers(), [
@@ -136,19 +136,19 @@ test('a damaged replica says nothing, is told as lost, and goes on the word of a
   assert.deepEqual(ground.replicas.lostMembers(), [], 'another one is wished');
   await ground.call(SECOND);
   assert.deepEqual(ground.here, [], 'not beside the damaged one');
-  let answer: RemovalAnswer = { verdict: 'member', term: 3 };
+  let reply: RemovalProof = { verdict: 'member', term: 3 };
   const asked: number[] = [];
-  const removals = new Removals({
+  const removals = new ReplicaGc({
     env: ground.env,
     node: { nodeId: SELF, members: () => [1, 2, 3] },
     replicas: ground.replicas,
     desired: () => [SECOND, 2, 3],
-    leaders: { of: () => ({ nodeId: 2, term: 3 }) },
+    leaders: { get: () => ({ nodeId: 2, term: 3 }) },
     forwarder: {
-      askRemovalProof: (nodeId, _groupId, memberId, _term, say) => {
+      requestRemovalProof: (nodeId, _groupId, memberId, _term, say) => {
         assert.equal(memberId, FIRST);
         asked.push(nodeId);
-        say(answer);
+        say(reply);
       },
     },
   });
@@ -157,7 +157,7 @@ test('a damaged replica says nothing, is told as lost, and goes on the word of a
   assert.ok(asked.length > 0);
   assert.deepEqual(ground.tombstones, []);
   // Older than the term that it remembers: it has no say in anything any more.
-  answer = { verdict: 'removed', term: 3 };
+  reply = { verdict: 'removed', term: 3 };
   await ground.clock.pass(5000);
   assert.deepEqual(ground.tombstones, [1]);
   await ground.call(SECOND);
@@ -170,7 +170,7 @@ test('rows that are not as they were written shut the replica, not the process, 
   await ground.follow(group(0));
   const slot = ground.replicas.get(GROUP)!;
   slot.raft.campaign(ground.env.monotonicMs());
-  ground.replicas.shut(slot, 'a row of state 1');
+  ground.replicas.quarantine(slot, 'a row of state 1');
   await ground.clock.pass(10_000);
   const said = ground.events.length;
   await ground.call(FIRST);
@@ -185,9 +185,9 @@ test('rows that are not as they were written shut the replica, not the process, 
   await again.replicas.reopen(recovered(1, {}), undefined);
   assert.deepEqual([again.here, again.found], [[], ['a row of state 1']]);
   await again.follow(group(1));
-  const [damaged] = again.replicas.damaged.all;
-  await again.clock.settle(again.replicas.destroyDamaged(damaged!));
-  assert.equal(await again.files.readWhole(DAMAGE_FILE), undefined, 'the note goes with it');
+  const [corrupt] = again.replicas.corrupt.all;
+  await again.clock.settle(again.replicas.destroyCorrupt(corrupt!));
+  assert.equal(await again.files.readFile(CORRUPTION_FILE), undefined, 'the note goes with it');
 });
 
 test('a state that cannot be read when it is opened is the same', async () => {
@@ -206,7 +206,7 @@ test('a state that cannot be read when it is opened is the same', async () => {
     },
   };
   ground.engine.iterate = () => ({
-    next: () => Promise.reject(new DamageError('the row 00')),
+    next: () => Promise.reject(new CorruptionError('the row 00')),
     close: () => Promise.resolve(),
   });
   await ground.replicas.reopen(recovered(1, {}), { stateId: 7, meta });
@@ -217,11 +217,11 @@ test('replicas without a birth: every group that could have been theirs is taken
   const ground = new Ground();
   await ground.replicas.reopen(recovered(1, {}, 11), undefined);
   await ground.replicas.reopen(
-    recovered(2, { descriptor: Buffer.alloc(0), damaged: 'segment 1 is missing' }),
+    recovered(2, { descriptor: Buffer.alloc(0), corruptionReason: 'segment 1 is missing' }),
     undefined,
   );
   const groups = [group(0), group(0, 11), group(2, 12), group(0, 13, [2, 3, 4])];
-  await ground.clock.settle(ground.replicas.settleDamage(ground.view(...groups), SELF));
+  await ground.clock.settle(ground.replicas.finishRecovery(ground.view(...groups), SELF));
   await ground.follow(...groups);
   assert.deepEqual(ground.here, [FIRST], 'group 11 is known by its birth');
   const lost = ground.replicas.lostMembers().map(({ groupId, incarnation }) => `${groupId}.${incarnation}`);
@@ -234,7 +234,7 @@ test('replicas without a birth: every group that could have been theirs is taken
     births.map(({ groupId, memberId }) => [groupId, memberId]),
     [
       [10, FIRST],
-      [12, memberOf(SELF, 2)],
+      [12, toMemberId(SELF, 2)],
     ],
   );
   assert.ok(records.findIndex(({ replicaId, kind }) => kind === 'tombstone' && replicaId === 2) > 0);
@@ -243,8 +243,8 @@ test('replicas without a birth: every group that could have been theirs is taken
 
 test('frames of anyone lost: replicas that left no trace are reckoned with too', async () => {
   const ground = new Ground();
-  ground.replicas.unidentified.suspect('binlog/00000001.seg at 32');
-  await ground.clock.settle(ground.replicas.settleDamage(ground.view(group(0)), SELF));
+  ground.replicas.unidentified.suspectLoss('binlog/00000001.seg at 32');
+  await ground.clock.settle(ground.replicas.finishRecovery(ground.view(group(0)), SELF));
   await ground.follow(group(0));
   assert.deepEqual(ground.here, [], 'a voter that may have voted is not born for the second time');
   assert.equal(ground.replicas.lostMembers().length, 1);
@@ -253,23 +253,23 @@ test('frames of anyone lost: replicas that left no trace are reckoned with too',
 test('the only copy is damaged: refused where nothing else is here, and kept shut where something is', async () => {
   const lone = group(0, GROUP, [SELF]);
   const ground = new Ground();
-  await ground.replicas.reopen(recovered(1, { damaged: 'segment 3 at 77' }), undefined);
+  await ground.replicas.reopen(recovered(1, { corruptionReason: 'segment 3 at 77' }), undefined);
   await assert.rejects(
-    ground.replicas.settleDamage(ground.view(lone), SELF),
+    ground.replicas.finishRecovery(ground.view(lone), SELF),
     /all 1 slots here are damaged and have no other copy.*slot 0 of table 4: segment 3 at 77/,
   );
   const other = new Ground();
-  await other.replicas.reopen(recovered(1, { damaged: 'segment 3 at 77' }), undefined);
+  await other.replicas.reopen(recovered(1, { corruptionReason: 'segment 3 at 77' }), undefined);
   await other.replicas.reopen(recovered(2, {}, 11), undefined);
-  await other.replicas.settleDamage(other.view(lone, group(0, 11)), SELF);
+  await other.replicas.finishRecovery(other.view(lone, group(0, 11)), SELF);
   assert.equal(other.here.length, 1);
   const unidentified = new Ground();
   await unidentified.replicas.reopen(
-    recovered(2, { descriptor: Buffer.alloc(0), damaged: 'lost' }),
+    recovered(2, { descriptor: Buffer.alloc(0), corruptionReason: 'lost' }),
     undefined,
   );
   await assert.rejects(
-    unidentified.replicas.settleDamage(unidentified.view(lone), SELF),
+    unidentified.replicas.finishRecovery(unidentified.view(lone), SELF),
     /slot 0 of table 4 has its only copy here/,
   );
   assert.deepEqual(unidentified.tombstones, [], 'nothing is given up');

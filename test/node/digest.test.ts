@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { NEW_PASS, type RowCursor } from '../../src/cluster/consistency.js';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
-import { gate, isRead } from '../../src/commands/core/command-table.js';
+import { isRead, resolveCommand } from '../../src/commands/core/command-table.js';
 import { type DigestResult, digestRange, type RangeDigest } from '../../src/node/consistency/digest.js';
 import { seededRandom } from '../../src/runtime/random.js';
 import type { CommandEntry } from '../../src/slot/model/log-entry.js';
@@ -35,7 +35,13 @@ async function openReplica(seed: number, isByRange = false): Promise<Home> {
 }
 
 function entryOf(commands: readonly Argv[], timeMs = START_MS): CommandEntry {
-  return { rules: FEATURE_LEVEL, timeMs, seedHigh: 1, seedLow: 2, groups: [{ kind: 'lone', commands }] };
+  return {
+    featureLevel: FEATURE_LEVEL,
+    timeMs,
+    seedHigh: 1,
+    seedLow: 2,
+    bodies: [{ kind: 'lone', commands }],
+  };
 }
 
 async function write(replica: Home, lines: readonly string[]): Promise<void> {
@@ -43,7 +49,7 @@ async function write(replica: Home, lines: readonly string[]): Promise<void> {
 }
 
 function checkpoint(replica: Home): Promise<void> {
-  return replica.bag.until(replica.checkpointer.round());
+  return replica.bag.until(replica.checkpointer.runRound());
 }
 
 function digest(replica: Home, from = START, bytes = EVERYTHING): Promise<DigestResult> {
@@ -72,8 +78,8 @@ for (const [name, generate, isByRange] of [
     // The first replica never writes a checkpoint, the second is always in the middle of one, and the third also restarts and evicts.
     const [, writing, restarting] = replicas as [Home, Home, Home];
     const writes = [...generate(3, 400)].filter((command) => {
-      const request = gate(command);
-      return request.kind !== 'refused' && !isRead(request.row);
+      const request = resolveCommand(command);
+      return request.kind !== 'refused' && !isRead(request.spec);
     });
     let from = START;
     let passes = 0;
@@ -81,7 +87,7 @@ for (const [name, generate, isByRange] of [
     for (let at = 0; at < writes.length; at += 4) {
       if (random.below(4) === 0) {
         await writing.bag.until(round);
-        round = writing.checkpointer.round();
+        round = writing.checkpointer.runRound();
         await writing.bag.draw();
       }
       if (random.below(3) === 0) await checkpoint(restarting);

@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { TableInfo } from '../../src/cluster/topology.js';
-import { EarlyHost } from '../../src/node/clients/startup-deps.js';
+import { StartupSessionDeps } from '../../src/node/clients/startup-deps.js';
 import { hashPassword } from '../../src/util/password.js';
 import { SessionWorld, table } from './session-world.js';
 
 /** The world's node, before it is open; `kept`: the tables that it knew when it last ran. */
-function opening(world: SessionWorld, kept: readonly TableInfo[] | undefined): EarlyHost {
+function opening(world: SessionWorld, kept: readonly TableInfo[] | undefined): StartupSessionDeps {
   const topology = kept && { clusterId: 'c', epoch: 1, nodes: [], tables: kept };
-  return new EarlyHost(world.fleet.env, world.host.view, topology, 16);
+  return new StartupSessionDeps(world.fleet.env, world.host.view, topology, 16);
 }
 
 test('while a node loads, clients say hello, name themselves and select; then they are served on the same connection', async () => {

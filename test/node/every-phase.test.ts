@@ -1,10 +1,10 @@
 /** Who asked hears an answer or sees the connection close, whatever the command and whatever state its node is in. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { CommandRow } from '../../src/commands/core/command-spec.js';
-import { gate, refusal } from '../../src/commands/core/command-table.js';
-import type { Port, SessionHost } from '../../src/node/clients/session.js';
-import { EarlyHost } from '../../src/node/clients/startup-deps.js';
+import type { CommandSpec } from '../../src/commands/core/command-spec.js';
+import { resolveCommand, validateRequest } from '../../src/commands/core/command-table.js';
+import type { Port, SessionDeps } from '../../src/node/clients/session.js';
+import { StartupSessionDeps } from '../../src/node/clients/startup-deps.js';
 import { ReplyDecoder } from '../../src/resp/decoder.js';
 import { everyCall, everyQuestion, type Question } from '../commands/every-call.js';
 import { encodeCommand } from '../sim/workload.js';
@@ -19,23 +19,23 @@ for (const kept of [undefined, TABLES]) {
   test(`every command is answered by a node that opens its data, ${knowledge}`, async () => {
     const world = new SessionWorld();
     const topology = kept && { clusterId: 'c', epoch: 1, nodes: [], tables: kept };
-    const host = new EarlyHost(world.fleet.env, world.host.view, topology, 16);
-    for (const port of ['plain', 'cluster'] as const) await answersAll(world, host, port);
+    const host = new StartupSessionDeps(world.fleet.env, world.host.view, topology, 16);
+    for (const port of ['plain', 'cluster'] as const) await repliesAll(world, host, port);
   });
 }
 
 test('what is sent below does not end at the gate, whatever the command', () => {
-  const rows = new Map<CommandRow, boolean>();
+  const rows = new Map<CommandSpec, boolean>();
   for (const { row, argv } of everyCall()) {
-    const request = gate(argv.map((word) => Buffer.from(word)));
-    const isTaken = request.kind === 'request' && refusal(request) === undefined;
+    const request = resolveCommand(argv.map((word) => Buffer.from(word)));
+    const isTaken = request.kind === 'request' && validateRequest(request) === undefined;
     rows.set(row, isTaken || rows.get(row) === true);
   }
-  const refused = [...rows].flatMap(([row, isTaken]) => (isTaken || row.subcommands ? [] : [row.name]));
-  assert.deepEqual(refused, [], 'these need an example');
+  const rejected = [...rows].flatMap(([row, isTaken]) => (isTaken || row.subcommands ? [] : [row.name]));
+  assert.deepEqual(rejected, [], 'these need an example');
 });
 
-async function answersAll(world: SessionWorld, host: SessionHost, port: Port): Promise<void> {
+async function repliesAll(world: SessionWorld, host: SessionDeps, port: Port): Promise<void> {
   const questions = everyQuestion();
   for (const question of questions) await ask(world.connect(port, host), world, question);
   assert.deepEqual(

@@ -4,9 +4,9 @@
  */
 import assert from 'node:assert/strict';
 import type { TableInfo } from '../../src/cluster/topology.js';
-import { gate, type Request } from '../../src/commands/core/command-table.js';
-import { Forwarder, type Leadership, type RemovalAnswer } from '../../src/node/routing/forwarder.js';
-import { Leaders } from '../../src/node/routing/leader-cache.js';
+import { type Request, resolveCommand } from '../../src/commands/core/command-table.js';
+import { Forwarder, type Leadership, type RemovalProof } from '../../src/node/routing/forwarder.js';
+import { LeaderCache } from '../../src/node/routing/leader-cache.js';
 import { encodePayload, type Payload } from '../../src/node/routing/payload.js';
 import type { CommandSender, RouteOutcome } from '../../src/node/routing/route.js';
 import { Router } from '../../src/node/routing/router.js';
@@ -15,9 +15,9 @@ import { decodeRequest, encodeReplyMessage, type WireRequest } from '../../src/n
 import { encodeReply } from '../../src/resp/encoder.js';
 import { bulk, type Reply } from '../../src/resp/reply.js';
 import { ReplyWriter } from '../../src/resp/writer.js';
-import type { LogPlace } from '../../src/slot/apply/applier.js';
-import type { RefusalReason, SlotRequest } from '../../src/slot/requests/request.js';
-import type { AckQuestion } from '../../src/slot/requests/wait-acks.js';
+import type { LogPosition } from '../../src/slot/apply/applier.js';
+import type { RejectionReason, SlotRequest } from '../../src/slot/requests/request.js';
+import type { AckQuery } from '../../src/slot/requests/wait-acks.js';
 import { VirtualClock } from '../pm/virtual-env.js';
 
 export const SELF = 1;
@@ -45,20 +45,20 @@ export class Fleet {
   readonly questions: number[] = [];
   readonly opinions = new Map<number, Leadership>();
   readonly unreachable = new Set<number>();
-  readonly answers: string[] = [];
+  readonly replies: string[] = [];
   members: readonly number[] = [2, 3];
   /** What the own replica says of itself. */
   ownView: Leadership = { nodeId: 0, term: 0 };
   /** What the own replica says of any member. */
-  ownVerdict: RemovalAnswer = { verdict: 'unknown', term: 0 };
+  ownVerdict: RemovalProof = { verdict: 'unknown', term: 0 };
   /** What the own replicas say to WAIT. */
-  onAcks: (question: AckQuestion) => void = (question) => question.answer({ kind: 'refused' });
+  onAcks: (question: AckQuery) => void = (question) => question.reply({ kind: 'refused' });
   /** Serves what reaches the own replicas. */
   /** The own replicas can answer no read at once, unless the test says so. */
   onReadNow: (session: string) => readonly Reply[] | undefined = () => undefined;
   onLocal: ((call: LocalCall) => void) | undefined;
   readonly forwarder: Forwarder;
-  readonly leaders: Leaders;
+  readonly leaders: LeaderCache;
   readonly router: Router;
   readonly session: SessionQueue;
 
@@ -66,15 +66,15 @@ export class Fleet {
     const slots = {
       readNow: (_groupId: number, session: string) => this.onReadNow(session),
       execute: (groupId: number, request: SlotRequest<Reply, Payload>, expectedTerm: number): void => {
-        const call = { groupId, request, expectedTerm, words: text(encodePayload(request.group)[0]!) };
+        const call = { groupId, request, expectedTerm, words: text(encodePayload(request.body)[0]!) };
         this.local.push(call);
         this.onLocal?.(call);
       },
       leadership: () => this.ownView,
       rangeOf: () => undefined,
       removalProof: () => this.ownVerdict,
-      askAcks: (_groupId: number, question: AckQuestion) => this.onAcks(question),
-      leave: () => {},
+      queryAcks: (_groupId: number, question: AckQuery) => this.onAcks(question),
+      removeWaiter: () => {},
     };
     this.forwarder = new Forwarder(
       this.env,
@@ -82,10 +82,10 @@ export class Fleet {
       slots,
       settings.requestTimeoutMs,
     );
-    this.leaders = new Leaders(this.env, {
+    this.leaders = new LeaderCache(this.env, {
       membersOf: () => this.members,
-      ask: (nodeId, groupId, answer) =>
-        nodeId === SELF ? answer(this.ownView) : this.forwarder.ask(nodeId, groupId, answer),
+      queryLeader: (nodeId, groupId, reply) =>
+        nodeId === SELF ? reply(this.ownView) : this.forwarder.queryLeader(nodeId, groupId, reply),
     });
     this.router = new Router(
       this.env,
@@ -94,10 +94,10 @@ export class Fleet {
         topology: () => ({
           layout: this.layout,
           epoch: 1,
-          meantBy: () => undefined,
+          expectedRange: () => undefined,
           tableById: (tableId) => this.tableById(tableId),
         }),
-        publishedTopology: () => ({ isGone: () => false }),
+        publishedTopology: () => ({ isGroupGone: () => false }),
         rangeReported: () => {},
       },
       slots,
@@ -109,7 +109,7 @@ export class Fleet {
   }
 
   leads(nodeId: number, term: number, groupId = GROUP): void {
-    this.leaders.learn(groupId, { nodeId, term });
+    this.leaders.update(groupId, { nodeId, term });
   }
 
   /** A read for the own replica. */
@@ -128,18 +128,24 @@ export class Fleet {
     groups: [{ groupId: GROUP, birthNodeIds: [2, 3] }],
   };
 
-  ask(kind: 'read' | 'write', words: string, groupId = GROUP, session = this.session, here = false): void {
+  ask(
+    kind: 'read' | 'write',
+    words: string,
+    groupId = GROUP,
+    session = this.session,
+    allowFollowerRead = false,
+  ): void {
     const commands = [words.split(' ').map((word) => Buffer.from(word))];
-    const done = (outcome: RouteOutcome): void => void this.answers.push(`${words} -> ${described(outcome)}`);
-    const request = { kind, here, group: { kind: 'lone', commands } } as const;
+    const done = (outcome: RouteOutcome): void => void this.replies.push(`${words} -> ${described(outcome)}`);
+    const request = { kind, allowFollowerRead, body: { kind: 'lone', commands } } as const;
     if (!this.reroutes) return session.execute(groupId, { ...request, done });
     const sender: CommandSender = {
       route: (_table, _slot, _row, _argv, ended) =>
         session.execute(groupId, { ...request, skipsHold: true, done: ended }),
-      runAsUnit: () => assert.fail('a table of one slot needs no unit'),
+      runAsDistTxn: () => assert.fail('a table of one slot needs no unit'),
     };
-    const { row, argv } = gate([Buffer.from('GET'), Buffer.from(words)]) as Request;
-    const command = { sender, table: this.table, slot: 0, row, argv, untilMs: undefined };
+    const { spec, argv } = resolveCommand([Buffer.from('GET'), Buffer.from(words)]) as Request;
+    const command = { sender, table: this.table, slot: 0, spec, argv, rerouteDeadlineMs: undefined };
     session.execute(groupId, { ...request, command, done });
   }
 
@@ -147,7 +153,7 @@ export class Fleet {
     return this.sent.map(({ peer, words }) => `${peer}: ${words}`);
   }
 
-  done(one: Sent, text = 'ok', at?: LogPlace): void {
+  done(one: Sent, text = 'ok', at?: LogPosition): void {
     const writer = new ReplyWriter();
     encodeReply(bulk(text), 'peer', writer);
     const { requestId } = one.request;
@@ -156,10 +162,16 @@ export class Fleet {
     );
   }
 
-  refused(one: Sent, why: RefusalReason, leader: Leadership = { nodeId: 0, term: 0 }): void {
+  rejected(one: Sent, reason: RejectionReason, leader: Leadership = { nodeId: 0, term: 0 }): void {
     const { requestId } = one.request;
     this.forwarder.onReply(
-      encodeReplyMessage({ kind: 'refused', requestId, why, leaderNodeId: leader.nodeId, term: leader.term }),
+      encodeReplyMessage({
+        kind: 'refused',
+        requestId,
+        reason,
+        leaderNodeId: leader.nodeId,
+        term: leader.term,
+      }),
     );
   }
 
@@ -172,20 +184,20 @@ export class Fleet {
     if (lane !== 'request' || this.unreachable.has(to)) return false;
     const request = decodeRequest(bytes);
     if (request.kind === 'execute') {
-      this.sent.push({ peer: to, request, words: text(encodePayload(request.group)[0]!) });
+      this.sent.push({ peer: to, request, words: text(encodePayload(request.body)[0]!) });
       return true;
     }
     this.questions.push(to);
     const { requestId } = request;
     const opinion = this.opinions.get(to);
     if (opinion !== undefined) {
-      const answer = encodeReplyMessage({
+      const reply = encodeReplyMessage({
         kind: 'leader',
         requestId,
         leaderNodeId: opinion.nodeId,
         term: opinion.term,
       });
-      this.env.after(1, () => this.forwarder.onReply(answer));
+      this.env.after(1, () => this.forwarder.onReply(reply));
     }
     return true;
   }
@@ -196,7 +208,7 @@ function text(args: readonly Buffer[]): string {
 }
 
 export function described(outcome: RouteOutcome): string {
-  if (outcome.kind !== 'done') return outcome.kind === 'refused' ? outcome.why : 'unknown';
+  if (outcome.kind !== 'done') return outcome.kind === 'refused' ? outcome.reason : 'unknown';
   const [reply] = outcome.replies;
   return reply?.kind === 'bulk' ? reply.bytes.toString() : JSON.stringify(reply);
 }

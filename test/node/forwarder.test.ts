@@ -12,7 +12,7 @@ import { encodeReply } from '../../src/resp/encoder.js';
 import { array, bulk, type Reply } from '../../src/resp/reply.js';
 import { ReplyWriter } from '../../src/resp/writer.js';
 import type { SlotRequest } from '../../src/slot/requests/request.js';
-import type { AckQuestion } from '../../src/slot/requests/wait-acks.js';
+import type { AckQuery } from '../../src/slot/requests/wait-acks.js';
 import { FormatError } from '../../src/util/bytes.js';
 import { VirtualClock } from '../pm/virtual-env.js';
 import { Fleet } from './fleet.js';
@@ -43,9 +43,9 @@ function serving(bytesMax = Number.POSITIVE_INFINITY): Served {
       verdict: groupId === 7 && memberId === 4294967298 ? ('removed' as const) : ('unknown' as const),
       term: 4,
     }),
-    askAcks: (groupId: number, question: AckQuestion) =>
-      question.answer(groupId === 7 ? { kind: 'acks', count: 2, lost: false } : { kind: 'refused' }),
-    leave: () => {},
+    queryAcks: (groupId: number, question: AckQuery) =>
+      question.reply(groupId === 7 ? { kind: 'acks', count: 2, lost: false } : { kind: 'refused' }),
+    removeWaiter: () => {},
   };
   return {
     forwarder: new Forwarder(new VirtualClock().env(1).env, { send, unsentBytes: () => 0 }, slots, 5000),
@@ -62,7 +62,7 @@ const REQUEST = {
   remainingMs: 1500,
   session: 'their session',
   access: 'write',
-  group: { kind: 'lone', commands: [[Buffer.from('x')]] },
+  body: { kind: 'lone', commands: [[Buffer.from('x')]] },
 } as const;
 
 test('a request is executed here with its term, session and what is left of its time, and answered to whom it came from', () => {
@@ -87,7 +87,7 @@ test('for an answer that finds no room a word goes: a read was not done, of a wr
   assert.deepEqual(
     replies.map(({ message }) => message),
     [
-      { kind: 'refused', requestId: 11, why: 'busy', leaderNodeId: 9, term: 4 },
+      { kind: 'refused', requestId: 11, reason: 'busy', leaderNodeId: 9, term: 4 },
       { kind: 'unknown', requestId: 12 },
     ],
   );
@@ -97,12 +97,12 @@ test('a refusal says who leads; an unknown outcome says just that', () => {
   const { forwarder, requests, replies } = serving();
   forwarder.onRequest(5, encodeRequest(REQUEST));
   forwarder.onRequest(5, encodeRequest({ ...REQUEST, requestId: 12 }));
-  requests[0]!.request.done({ kind: 'refused', why: 'notLeader' });
+  requests[0]!.request.done({ kind: 'refused', reason: 'notLeader' });
   requests[1]!.request.done({ kind: 'unknown' });
   assert.deepEqual(
     replies.map(({ message }) => message),
     [
-      { kind: 'refused', requestId: 11, why: 'notLeader', leaderNodeId: 9, term: 4 },
+      { kind: 'refused', requestId: 11, reason: 'notLeader', leaderNodeId: 9, term: 4 },
       { kind: 'unknown', requestId: 12 },
     ],
   );
@@ -132,7 +132,7 @@ test('the question of a member is answered from the own replica; the answer goes
   const asking = new Forwarder(clock.env(1).env, { send, unsentBytes: () => 0 }, {} as LocalSlots, 5000);
   const heard: string[] = [];
   for (const term of [4, 5]) {
-    asking.askRemovalProof(
+    asking.requestRemovalProof(
       2,
       7,
       9,
@@ -140,10 +140,10 @@ test('the question of a member is answered from the own replica; the answer goes
       ({ verdict, term: of }) => void heard.push(`${term}: ${verdict} in ${of}`),
     );
     const { requestId } = decodeRequest(asked.at(-1)!);
-    const answer = encodeReplyMessage({ kind: 'removalProof', requestId, verdict: 'removed', term });
+    const reply = encodeReplyMessage({ kind: 'removalProof', requestId, verdict: 'removed', term });
     if (term === 5) await clock.pass(1000);
-    asking.onReply(answer);
-    asking.onReply(answer);
+    asking.onReply(reply);
+    asking.onReply(reply);
   }
   assert.deepEqual(heard, ['4: removed in 4'], 'too late is not at all');
 });
@@ -162,11 +162,11 @@ test('a reply to nothing, a late one and a second one change nothing; a torn one
       ),
     FormatError,
   );
-  assert.deepEqual(fleet.answers, []);
+  assert.deepEqual(fleet.replies, []);
   fleet.done(sent!);
   fleet.done(sent!);
   fleet.down(2);
-  assert.deepEqual(fleet.answers, ['w -> ok']);
+  assert.deepEqual(fleet.replies, ['w -> ok']);
 });
 
 test('a large reply comes in parts, small ones pass between them, and what arrives is the reply', async () => {
@@ -198,8 +198,8 @@ test('a large reply comes in parts, small ones pass between them, and what arriv
   const expected: Readonly<Record<string, Reply>> = { large, small: bulk('small') };
   const ask = (session: string): void =>
     asking.send(2, 7, 3, {
-      ...{ session, kind: 'read', here: false, group: REQUEST.group, deadlineMs: 5000 },
-      forwardingEnded: (outcome) => {
+      ...{ session, kind: 'read', allowFollowerRead: false, body: REQUEST.body, deadlineMs: 5000 },
+      onForwardOutcome: (outcome) => {
         // Compared as bytes: of megabytes that differ nobody wants to see the difference.
         const [reply] = outcome.kind === 'done' ? outcome.replies : [];
         arrived.push(

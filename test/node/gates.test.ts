@@ -3,27 +3,31 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { catalogue } from '../../src/commands/core/command-table.js';
-import { activeGates, GATES, gatesOf } from '../../src/node/clients/request-checks.js';
+import { commandRegistry } from '../../src/commands/core/command-table.js';
+import {
+  checksForCommand,
+  computeActiveChecks,
+  REQUEST_CHECKS,
+} from '../../src/node/clients/request-checks.js';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { SessionWorld, table } from './session-world.js';
 
 const namesOf = (gates: number): readonly string[] =>
-  GATES.filter((_, at) => (gates & (1 << at)) !== 0).map(({ name }) => name);
+  REQUEST_CHECKS.filter((_, at) => (gates & (1 << at)) !== 0).map(({ name }) => name);
 
 test('an ordinary request passes no gate but that of its own options', () => {
   const { session } = new SessionWorld(table(0, 'default', 1)).connect();
-  const standing = activeGates(session);
-  assert.deepEqual(namesOf(standing & gatesOf(catalogue.named('get')!)), []);
-  assert.deepEqual(namesOf(standing & gatesOf(catalogue.named('set')!)), ['options']);
-  assert.deepEqual(namesOf(standing & gatesOf(catalogue.named('incr')!)), []);
+  const standing = computeActiveChecks(session);
+  assert.deepEqual(namesOf(standing & checksForCommand(commandRegistry.findByName('get')!)), []);
+  assert.deepEqual(namesOf(standing & checksForCommand(commandRegistry.findByName('set')!)), ['options']);
+  assert.deepEqual(namesOf(standing & checksForCommand(commandRegistry.findByName('incr')!)), []);
 });
 
 test('a feature puts its gate into the way of the connection that uses it, and takes it away again', async () => {
   const world = new SessionWorld(table(0, 'default', 1));
   const client = world.connect();
-  const get = gatesOf(catalogue.named('get')!);
-  const met = (): readonly string[] => namesOf(activeGates(client.session) & get);
+  const get = checksForCommand(commandRegistry.findByName('get')!);
+  const met = (): readonly string[] => namesOf(computeActiveChecks(client.session) & get);
   await client.send('MULTI');
   assert.deepEqual(met(), ['transaction']);
   await client.send('DISCARD');
@@ -35,7 +39,7 @@ test('a feature puts its gate into the way of the connection that uses it, and t
 
 test('docs/architecture.md shows the gates as they stand', () => {
   const page = readFileSync(join(packageRoot(), 'docs', 'architecture.md'), 'utf8');
-  const rows = GATES.map(({ name, while: reason, exit }) => `| ${name} | ${reason} | ${exit} |`);
+  const rows = REQUEST_CHECKS.map(({ name, while: reason, effect }) => `| ${name} | ${reason} | ${effect} |`);
   const shown = page.split('\n');
   const from = shown.indexOf('| gate | stands while | exit |') + 2;
   assert.deepEqual(shown.slice(from, shown.indexOf('', from)), rows);

@@ -65,7 +65,7 @@ test('PAUSE holds requests back, in order and not those that only read, until it
   assert.match(await reader.send('INFO clients'), /blocked_clients:1/);
   await boss.send('CLIENT PAUSE 10 WRITE');
   await world.fleet.clock.pass(500);
-  assert.equal(world.view.clients.pause.waiting, 1, 'the longer one counts');
+  assert.equal(world.view.clients.pause.pausedCount, 1, 'the longer one counts');
   await world.fleet.clock.pass(600);
   assert.match(await writer.send('GET a'), /\$1\|1$/);
   assert.match(writer.stream.text, /\*1\r\n\+PONG\r\n\+OK\r\n\$1\r\n1\r\n/);
@@ -90,7 +90,7 @@ test('CLIENT REPLY silences a connection, or the next request only', async () =>
 test('the slow log has the newest calls, cut short and without passwords; a transaction is one entry', async () => {
   const world = new SessionWorld(table(0, 'default', 1));
   const client = world.connect();
-  const wordsOf = () => world.view.slowCalls.newest(9).map(({ words }) => words.join(' '));
+  const wordsOf = () => world.view.slowCalls.newest(9).map(({ args }) => args.join(' '));
   await client.send('CONFIG SET slowlog-log-slower-than 0 slowlog-max-len 5');
   await client.send(
     `SADD s ${Array.from({ length: 40 }, (_, at) => at).join(' ')}`,

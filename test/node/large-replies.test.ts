@@ -46,20 +46,20 @@ test('twenty megabytes each, three at once, and a small one that was asked last 
   const arrived: string[] = [];
   const ask = (word: string): Promise<readonly Reply[]> =>
     new Promise((resolve, reject) => {
-      const group = { kind: 'lone', commands: [[Buffer.from(word)]] } as const;
+      const body = { kind: 'lone', commands: [[Buffer.from(word)]] } as const;
       const request = {
         session: 's',
         kind: 'read',
-        here: false,
-        group,
+        allowFollowerRead: false,
+        body,
         deadlineMs: performance.now() + 20_000,
       } as const;
-      const forwardingEnded = (outcome: ForwardOutcome): void => {
+      const onForwardOutcome = (outcome: ForwardOutcome): void => {
         arrived.push(word);
         if (outcome.kind === 'done') resolve(outcome.replies);
         else reject(new Error(outcome.kind));
       };
-      asking!.send(2, 7, 1, { ...request, forwardingEnded });
+      asking!.send(2, 7, 1, { ...request, onForwardOutcome });
     });
   const all = await Promise.all(['large', 'large', 'large', 'small'].map(ask));
   assert.deepEqual(arrived, ['small', 'large', 'large', 'large']);

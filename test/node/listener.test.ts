@@ -54,14 +54,14 @@ test('who hears of a write in a message finds it: PUBLISH goes out when what was
   };
   const from = listener.stream.text.length;
   const heard = (): string => listener.stream.text.slice(from);
-  const answer = speaker.send('SET k v', 'PUBLISH a 1', 'SET l v', 'PUBLISH a 2', 'PING');
+  const reply = speaker.send('SET k v', 'PUBLISH a 1', 'SET l v', 'PUBLISH a 2', 'PING');
   while (withheld.length < 2) await new Promise(setImmediate);
   assert.equal(heard(), '');
   // The later write is answered first: it holds up its own message only.
   withheld[1]!();
   assert.equal(heard(), '');
   withheld[0]!();
-  assert.equal(await answer, '$4|done|:1|$4|done|:1|+PONG');
+  assert.equal(await reply, '$4|done|:1|$4|done|:1|+PONG');
   assert.match(heard(), /1\r\n.*a\r\n\$1\r\n2\r\n$/s);
 });
 

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { managerTable } from '../../src/cluster/manager-table.js';
-import { ManagerReplica, type ManagerReplicaHost } from '../../src/node/replicas/manager-replica.js';
-import { Leaders } from '../../src/node/routing/leader-cache.js';
+import { ManagerReplica, type ManagerReplicaDeps } from '../../src/node/replicas/manager-replica.js';
+import { LeaderCache } from '../../src/node/routing/leader-cache.js';
 import { TopologyView } from '../../src/node/topology/topology-view.js';
 import { silentLog } from '../../src/runtime/env.js';
 import { seededRandom } from '../../src/runtime/random.js';
@@ -22,11 +22,11 @@ function onSecondNode(
   const env = new ProcessLife(scheduler, 1, clock, seededRandom(1, 2), silentLog);
   const nodes = [1, 2].map((nodeId) => ({ nodeId, ...addressOf(`node-${nodeId}`, true) }));
   const view = new TopologyView({ clusterId: 'c', epoch: 1, nodes, tables: [managerTable(16, 1, 1)] });
-  const leaders = new Leaders(env, {
+  const leaders = new LeaderCache(env, {
     membersOf: () => [1],
-    ask: (_nodeId, _groupId, answer) => answer({ nodeId: leaderNodeId(), term: 1 }),
+    queryLeader: (_nodeId, _groupId, reply) => reply({ nodeId: leaderNodeId(), term: 1 }),
   });
-  const replicas = { get: () => slot } as unknown as ManagerReplicaHost['replicas'];
+  const replicas = { get: () => slot } as unknown as ManagerReplicaDeps['replicas'];
   const replica = new ManagerReplica({
     env,
     replicas,
@@ -60,6 +60,6 @@ test('a replica that was removed unawares learns the leader from other members, 
 
 test('a node without a replica never takes its own manager for the leading one', async () => {
   const { namedIn, leaders } = onSecondNode(undefined, 'node-2:9300', () => 1);
-  leaders.learn(1, { nodeId: 2, term: 1 });
+  leaders.update(1, { nodeId: 2, term: 1 });
   assert.deepEqual(await namedIn(1), [undefined, 'node-1:9300']);
 });

@@ -10,13 +10,13 @@ import {
   isAsDesired,
   LAG_ENTRIES_MAX,
   type MembershipStep,
-  planMembers,
+  planMembershipStep,
 } from '../../src/node/topology/membership-plan.js';
-import { changeMembership, planMembership } from '../../src/raft/membership.js';
+import { applyMembershipChange, planMembershipChange } from '../../src/raft/membership.js';
 import type { Configuration, MemberId } from '../../src/raft/message.js';
 import type { PeerProgress } from '../../src/raft/progress.js';
 import type { ConfigurationChange } from '../../src/raft/ready.js';
-import { memberOf, nodeOf } from '../../src/slot/model/replica-descriptor.js';
+import { nodeIdOf, toMemberId } from '../../src/slot/model/replica-descriptor.js';
 import { plain } from '../raft/network.js';
 
 const LAST_INDEX = 10_000;
@@ -39,18 +39,18 @@ const situation: fc.Arbitrary<Situation> = fc
       minLength: 7,
       maxLength: 7,
     }),
-    wished: fc.array(fc.constantFrom('stay', 'stay', 'renew', 'nothing'), { minLength: 7, maxLength: 7 }),
+    desired: fc.array(fc.constantFrom('stay', 'stay', 'renew', 'nothing'), { minLength: 7, maxLength: 7 }),
     dead: fc.array(fc.integer({ min: 1, max: 7 }), { maxLength: 3 }),
     leader: fc.nat(6),
   })
-  .map(({ now, wished, dead, leader }) => {
+  .map(({ now, desired: wished, dead, leader }) => {
     const nodes = [1, 2, 3, 4, 5, 6, 7];
     const is = (nodeId: number, what: string): boolean => now[nodeId - 1] === what;
-    const old = (nodeId: number): MemberId => memberOf(nodeId, nodeId % 2);
+    const old = (nodeId: number): MemberId => toMemberId(nodeId, nodeId % 2);
     const desired = nodes.flatMap((nodeId) => {
       if (wished[nodeId - 1] === 'nothing') return [];
       const stays = wished[nodeId - 1] === 'stay' && !is(nodeId, 'nothing');
-      return [stays ? old(nodeId) : memberOf(nodeId, 10 + nodeId)];
+      return [stays ? old(nodeId) : toMemberId(nodeId, 10 + nodeId)];
     });
     return {
       voters: nodes.filter((nodeId) => is(nodeId, 'voter')).map(old),
@@ -61,7 +61,7 @@ const situation: fc.Arbitrary<Situation> = fc
     };
   })
   .filter(({ voters, desired, dead }) => {
-    const living = voters.filter((voter) => !dead.has(nodeOf(voter)));
+    const living = voters.filter((voter) => !dead.has(nodeIdOf(voter)));
     // A group that can't elect can't change; and PM never wishes for nobody.
     return desired.length > 0 && living.length * 2 > voters.length;
   });
@@ -76,7 +76,7 @@ class ModelGroup {
   constructor(readonly at: Situation) {
     const sorted = (members: readonly MemberId[]): MemberId[] => [...members].sort((a, b) => a - b);
     this.configuration = plain(sorted(at.voters), sorted(at.learners));
-    for (const member of [...at.voters, ...at.learners]) this.standing.set(nodeOf(member), member);
+    for (const member of [...at.voters, ...at.learners]) this.standing.set(nodeIdOf(member), member);
     const living = at.voters.filter((voter) => this.lives(voter));
     this.leader = living[at.leader % living.length]!;
   }
@@ -86,7 +86,7 @@ class ModelGroup {
   }
 
   step(): MembershipStep {
-    const step = planMembers(this.progress());
+    const step = planMembershipStep(this.progress());
     if (step.kind === 'change') this.change(step.change);
     if (step.kind === 'handOver') {
       assert.ok(this.at.desired.includes(step.to) && this.hasAll(step.to), 'a wished one that has all');
@@ -106,7 +106,7 @@ class ModelGroup {
       desired: this.at.desired,
       lastIndex: LAST_INDEX,
       transferring: false,
-      mayHandOver: true,
+      mayTransfer: true,
       peers: [...voters, ...learners].filter((id) => id !== this.leader).map((id) => this.peer(id)),
       nowMs: NOW_MS,
       aliveMs: ALIVE_MS,
@@ -126,18 +126,18 @@ class ModelGroup {
   /** What the core does, up to leaving the joint configuration by itself. */
   private change(change: ConfigurationChange): void {
     this.changes++;
-    const plan = planMembership(this.configuration, change);
+    const plan = planMembershipChange(this.configuration, change);
     assert.ok(plan.kind === 'planned', JSON.stringify(change));
-    this.become(changeMembership(this.configuration, plan.step));
+    this.become(applyMembershipChange(this.configuration, plan.step));
     if (this.configuration.votersOutgoing.length > 0)
-      this.become(changeMembership(this.configuration, { kind: 'leaveJoint' }));
+      this.become(applyMembershipChange(this.configuration, { kind: 'leaveJoint' }));
     if (this.configuration.voters.includes(this.leader)) return;
     const successor = this.configuration.voters.find((voter) => this.hasAll(voter));
     assert.ok(successor !== undefined, 'somebody takes over from a leader that removed itself');
     this.leader = successor;
   }
 
-  private become(result: ReturnType<typeof changeMembership>): void {
+  private become(result: ReturnType<typeof applyMembershipChange>): void {
     assert.ok(result.kind === 'changed');
     this.configuration = result.configuration;
     for (const half of [this.configuration.voters, this.configuration.votersOutgoing]) {
@@ -159,16 +159,17 @@ class ModelGroup {
   private bear(): void {
     const { voters, learners } = this.configuration;
     for (const member of [...voters, ...learners]) {
-      if (this.lives(member) && !this.standing.has(nodeOf(member))) this.standing.set(nodeOf(member), member);
+      if (this.lives(member) && !this.standing.has(nodeIdOf(member)))
+        this.standing.set(nodeIdOf(member), member);
     }
   }
 
   private hasAll(member: MemberId): boolean {
-    return this.lives(member) && this.standing.get(nodeOf(member)) === member;
+    return this.lives(member) && this.standing.get(nodeIdOf(member)) === member;
   }
 
   private lives(member: MemberId): boolean {
-    return !this.at.dead.has(nodeOf(member));
+    return !this.at.dead.has(nodeIdOf(member));
   }
 }
 
@@ -178,9 +179,9 @@ test('from any members to any wish whose nodes live; a majority of living voters
   const living = situation.filter(({ voters, desired, dead }) => {
     // The one wish that can't come true: the same node anew, with nobody to hold the data meanwhile.
     const isImpossible =
-      voters.length === 1 && desired.length === 1 && nodeOf(desired[0]!) === nodeOf(voters[0]!);
+      voters.length === 1 && desired.length === 1 && nodeIdOf(desired[0]!) === nodeIdOf(voters[0]!);
     return (
-      desired.every((member) => !dead.has(nodeOf(member))) && (!isImpossible || desired[0] === voters[0])
+      desired.every((member) => !dead.has(nodeIdOf(member))) && (!isImpossible || desired[0] === voters[0])
     );
   });
   fc.assert(
@@ -218,7 +219,7 @@ function progress(more: Partial<GroupProgress>, behind: readonly MemberId[] = []
     desired: [1, 2, 3],
     lastIndex: LAST_INDEX,
     transferring: false,
-    mayHandOver: true,
+    mayTransfer: true,
     peers: others.map((id) => ({
       id,
       state: 'replicate',
@@ -231,23 +232,23 @@ function progress(more: Partial<GroupProgress>, behind: readonly MemberId[] = []
   };
 }
 
-const NEW_4 = memberOf(4, 1);
-const NEW_5 = memberOf(5, 2);
+const NEW_4 = toMemberId(4, 1);
+const NEW_5 = toMemberId(5, 2);
 
 test('three become five: learners, then one joint change of both', () => {
   const desired = [1, 2, 3, NEW_4, NEW_5];
-  const called = planMembers(progress({ desired }));
+  const called = planMembershipStep(progress({ desired }));
   assert.deepEqual(called, {
     kind: 'change',
     change: { add: [], addLearners: [NEW_4, NEW_5], remove: [], transition: 'auto' },
   });
   const configuration = plain([1, 2, 3], [NEW_4, NEW_5]);
   assert.equal(
-    planMembers(progress({ desired, configuration }, [NEW_5])).kind,
+    planMembershipStep(progress({ desired, configuration }, [NEW_5])).kind,
     'wait',
     'one has not caught up',
   );
-  assert.deepEqual(planMembers(progress({ desired, configuration })), {
+  assert.deepEqual(planMembershipStep(progress({ desired, configuration })), {
     kind: 'change',
     change: { add: [NEW_4, NEW_5], addLearners: [], remove: [], transition: 'auto' },
   });
@@ -255,15 +256,15 @@ test('three become five: learners, then one joint change of both', () => {
 
 test('a change under way, or a hand-over, is waited for', () => {
   const joint = { ...plain([1, 2, 3, 4]), votersOutgoing: [1, 2, 3], autoLeave: true };
-  assert.equal(planMembers(progress({ desired: [1, 2, 3, 4], configuration: joint })).kind, 'wait');
-  assert.equal(planMembers(progress({ desired: [1], transferring: true })).kind, 'wait');
+  assert.equal(planMembershipStep(progress({ desired: [1, 2, 3, 4], configuration: joint })).kind, 'wait');
+  assert.equal(planMembershipStep(progress({ desired: [1], transferring: true })).kind, 'wait');
 });
 
 test('an unwished leader hands over to the wished voter that has most; when that fails, it removes itself', () => {
   const group = progress({ desired: [2, 3] });
   const peers = group.peers.map((peer) => (peer.id === 2 ? { ...peer, match: LAST_INDEX - 1 } : peer));
-  assert.deepEqual(planMembers({ ...group, peers }), { kind: 'handOver', to: 3 });
-  assert.deepEqual(planMembers({ ...group, mayHandOver: false }), {
+  assert.deepEqual(planMembershipStep({ ...group, peers }), { kind: 'handOver', to: 3 });
+  assert.deepEqual(planMembershipStep({ ...group, mayTransfer: false }), {
     kind: 'change',
     change: { add: [], addLearners: [], remove: [1], transition: 'auto' },
   });
@@ -275,7 +276,7 @@ test('five do not become three of whom two are away', () => {
   const peers = group.peers.map((peer) =>
     peer.id <= 3 ? { ...peer, ackedSentAtMs: NOW_MS - ALIVE_MS } : peer,
   );
-  const step = planMembers({ ...group, peers });
+  const step = planMembershipStep({ ...group, peers });
   assert.ok(step.kind === 'wait' && step.isUnsafe);
-  assert.match(step.why, /2\.0,3\.0/);
+  assert.match(step.reason, /2\.0,3\.0/);
 });

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { NodeSlot } from '../../src/node/node-slot.js';
-import { Memberships } from '../../src/node/replicas/membership-changer.js';
+import { MembershipChanger } from '../../src/node/replicas/membership-changer.js';
 import type { ConfigurationResult } from '../../src/raft/leader.js';
 import type { Configuration, MemberId } from '../../src/raft/message.js';
 import type { ConfigurationChange } from '../../src/raft/ready.js';
-import { OwnKeys } from '../../src/slot/state/key-ownership.js';
+import { KeyOwnership } from '../../src/slot/state/key-ownership.js';
 import { VirtualClock } from '../pm/virtual-env.js';
 import { plain } from '../raft/network.js';
 
@@ -16,8 +16,8 @@ const GROUP = 7;
 class FakeSlot {
   readonly descriptor = { groupId: GROUP, tableId: 0, slot: 0, memberId: 1, voters: [1, 2, 3] };
   isLeader = true;
-  readonly state = { own: new OwnKeys() };
-  readonly reshaping = { isBusy: false };
+  readonly state = { ownership: new KeyOwnership() };
+  readonly splitMerge = { isBusy: false };
   configuration: Configuration = plain([1, 2, 3]);
   term = 4;
   readonly asked: string[] = [];
@@ -35,18 +35,18 @@ class FakeSlot {
     return { peers: others.map((id) => ({ id, state: 'replicate' as const, match: 10, ackedSentAtMs })) };
   }
 
-  wakeGroup(): void {
+  unquiesce(): void {
     this.roused++;
   }
 
-  transferTo(nodeId: number): boolean {
+  transferLeadershipTo(nodeId: number): boolean {
     this.asked.push(`to ${nodeId}`);
     return false;
   }
 
   proposeConfiguration({ add, addLearners, remove }: ConfigurationChange): ConfigurationResult {
     this.asked.push(`add ${add}; learn ${addLearners}; remove ${remove}`);
-    return { kind: 'refused', why: 'busy' };
+    return { kind: 'refused', reason: 'busy' };
   }
 }
 
@@ -57,13 +57,13 @@ function ground(desired: () => readonly MemberId[] | undefined) {
   const env = { ...clock.env(1).env, log: { debug: say, info: say, warn: say, error: say } };
   const slot = new FakeSlot(env);
   const settled: number[] = [];
-  const memberships = new Memberships({
+  const memberships = new MembershipChanger({
     env,
     replicas: { all: [slot as unknown as NodeSlot] },
-    restless: { take: () => [slot as unknown as NodeSlot], keep: () => {} },
+    activeReplicas: { take: () => [slot as unknown as NodeSlot], markActive: () => {} },
     desired,
     aliveMs: 1000,
-    settled: () => void settled.push(env.monotonicMs()),
+    onSettled: () => void settled.push(env.monotonicMs()),
   });
   memberships.start();
   return { clock, slot, said, settled, memberships };

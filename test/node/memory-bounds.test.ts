@@ -1,8 +1,8 @@
 /** What a node's memory takes beside its pool follows from the pool. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { logMemoryBytesBound } from '../../src/node/config/config.js';
-import { heapBytesLacking, openTablesMax, writeBufferBytes } from '../../src/node/config/memory-limits.js';
+import { logMemoryBytesLimit } from '../../src/node/config/config.js';
+import { heapShortfallBytes, openTablesMax, writeBufferBytes } from '../../src/node/config/memory-limits.js';
 import { run } from '../cluster/processes.js';
 
 const MIB = 1024 * 1024;
@@ -27,7 +27,7 @@ test("the engine's memory table takes a quarter of the pool, within bounds", () 
 
 test('what is kept of the logs in memory is a 64th of a small pool, and some for each slot', () => {
   const boundOf = (poolMib: number, logMib = 16): number =>
-    logMemoryBytesBound({ poolBytes: poolMib * MIB, logMemoryBytesMax: logMib * MIB });
+    logMemoryBytesLimit({ poolBytes: poolMib * MIB, logMemoryBytesMax: logMib * MIB });
   assert.equal(boundOf(1024), 16 * MIB);
   assert.equal(boundOf(512), 8 * MIB);
   assert.equal(boundOf(16), 4 * MIB);
@@ -36,10 +36,10 @@ test('what is kept of the logs in memory is a 64th of a small pool, and some for
 
 test('a heap that the pool would fill is told before it is full', () => {
   const usual = { poolBytes: 1024 * MIB, dirtyBytesMax: 256 * MIB };
-  assert.equal(heapBytesLacking(usual, 4144 * MIB), 0);
-  assert.equal(heapBytesLacking(usual, 1024 * MIB), 768 * MIB);
-  assert.equal(heapBytesLacking({ ...usual, poolBytes: 8192 * MIB }, 4144 * MIB), 4816 * MIB);
-  assert.equal(heapBytesLacking({ poolBytes: 256 * MIB, dirtyBytesMax: 256 * MIB }, 512 * MIB), 384 * MIB);
+  assert.equal(heapShortfallBytes(usual, 4144 * MIB), 0);
+  assert.equal(heapShortfallBytes(usual, 1024 * MIB), 768 * MIB);
+  assert.equal(heapShortfallBytes({ ...usual, poolBytes: 8192 * MIB }, 4144 * MIB), 4816 * MIB);
+  assert.equal(heapShortfallBytes({ poolBytes: 256 * MIB, dirtyBytesMax: 256 * MIB }, 512 * MIB), 384 * MIB);
 });
 
 test('this V8 knows the flags that bound the heap: of one that it does not know it says nothing', async () => {

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { memoryPercent, v8Flags } from '../../src/cli/start/child-processes.js';
-import { dirtyBytesBound, MIB, nodeConfigSchema } from '../../src/node/config/config.js';
+import { dirtyBytesLimit, MIB, nodeConfigSchema } from '../../src/node/config/config.js';
 import { memoryDefaults, queueBytesMax } from '../../src/node/config/memory-defaults.js';
 import {
-  heapBytesLacking,
+  heapShortfallBytes,
   openTablesMax,
   transportLimits,
   writeBufferBytes,
@@ -26,10 +26,10 @@ test('the budgets of a node fit into its container and its heap', () => {
       const { poolBytes } = config;
       const engineBytes = 2 * writeBufferBytes(poolBytes) + (openTablesMax(poolBytes) * MIB) / 8;
       assert.ok(
-        1.4 * (poolBytes + dirtyBytesBound(config)) + engineBytes + 150 * MIB < mib * MIB,
+        1.4 * (poolBytes + dirtyBytesLimit(config)) + engineBytes + 150 * MIB < mib * MIB,
         `${mib} MiB`,
       );
-      assert.equal(heapBytesLacking(config, limits.heapBytes, limits.totalBytes), 0, `${mib} MiB`);
+      assert.equal(heapShortfallBytes(config, limits.heapBytes, limits.totalBytes), 0, `${mib} MiB`);
     }
 });
 

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { HeartbeatContent } from '../../src/node/peers/heartbeat-content.js';
 import { NodeHeartbeat } from '../../src/node/peers/node-heartbeat.js';
 import type { Replicas } from '../../src/node/replicas/replicas.js';
-import { AMPLE } from '../../src/storage/disk-space.js';
+import { DISK_OK } from '../../src/storage/disk-space.js';
 import { VirtualClock } from '../pm/virtual-env.js';
 
 class Stand {
@@ -15,8 +15,8 @@ class Stand {
     { heartbeatMs: 300, peerSilenceMs: 1500 },
     {
       sendHeartbeat: () => void this.events.push('beat'),
-      onGone: (peer) => void this.events.push(`${peer} gone`),
-      onBack: (peer) => void this.events.push(`${peer} back`),
+      onPeerDown: (peer) => void this.events.push(`${peer} gone`),
+      onPeerUp: (peer) => void this.events.push(`${peer} back`),
     },
   );
 
@@ -35,16 +35,16 @@ test('a word goes to the peers at every beat', async () => {
 test('a connected peer that says nothing is gone, and back with its next word', async () => {
   const stand = new Stand();
   stand.nodeHeartbeat.start();
-  stand.nodeHeartbeat.connected(2);
-  stand.nodeHeartbeat.connected(3);
+  stand.nodeHeartbeat.onConnected(2);
+  stand.nodeHeartbeat.onConnected(3);
   for (let at = 0; at < 10; at++) {
     await stand.clock.pass(300);
-    stand.nodeHeartbeat.heard(3);
+    stand.nodeHeartbeat.onMessage(3);
   }
   assert.deepEqual(stand.take(), ['2 back', '3 back', '2 gone']);
   assert(!stand.nodeHeartbeat.isReachable(2) && stand.nodeHeartbeat.isReachable(3));
-  assert(stand.nodeHeartbeat.isAnyoneStaying && !stand.nodeHeartbeat.isStaying(2));
-  stand.nodeHeartbeat.heard(2);
+  assert(stand.nodeHeartbeat.isAnyPeerAvailable && !stand.nodeHeartbeat.isAvailable(2));
+  stand.nodeHeartbeat.onMessage(2);
   assert.deepEqual(stand.take(), ['2 back']);
   assert(stand.nodeHeartbeat.isReachable(2));
 });
@@ -52,13 +52,13 @@ test('a connected peer that says nothing is gone, and back with its next word', 
 test('a broken connection is told at once, also of a peer that was silent already', async () => {
   const stand = new Stand();
   stand.nodeHeartbeat.start();
-  stand.nodeHeartbeat.connected(2);
+  stand.nodeHeartbeat.onConnected(2);
   await stand.clock.pass(2000);
-  stand.nodeHeartbeat.disconnected(2);
+  stand.nodeHeartbeat.onDisconnected(2);
   assert.deepEqual(stand.take(), ['2 back', '2 gone', '2 gone']);
-  stand.nodeHeartbeat.heard(2);
+  stand.nodeHeartbeat.onMessage(2);
   assert.deepEqual(stand.take(), [], 'a late word over the old connection');
-  stand.nodeHeartbeat.connected(2);
+  stand.nodeHeartbeat.onConnected(2);
   assert(stand.nodeHeartbeat.isReachable(2));
 });
 
@@ -74,34 +74,34 @@ test('a node that was stopped itself listens anew before it judges', async () =>
     { heartbeatMs: 300, peerSilenceMs: 1500 },
     {
       sendHeartbeat: () => {},
-      onGone: (peer) => void gone.push(peer),
-      onBack: () => {},
+      onPeerDown: (peer) => void gone.push(peer),
+      onPeerUp: () => {},
     },
   );
   nodeHeartbeat.start();
-  nodeHeartbeat.connected(2);
-  assert.equal(nodeHeartbeat.mayReadOldMessages, false);
+  nodeHeartbeat.onConnected(2);
+  assert.equal(nodeHeartbeat.mayReadStaleMessages, false);
   lateMs = 60_000;
-  assert.equal(nodeHeartbeat.mayReadOldMessages, true, 'what waited for it tells of the time before');
+  assert.equal(nodeHeartbeat.mayReadStaleMessages, true, 'what waited for it tells of the time before');
   await stand.clock.pass(1200);
-  assert.equal(nodeHeartbeat.mayReadOldMessages, true);
+  assert.equal(nodeHeartbeat.mayReadStaleMessages, true);
   assert.deepEqual(gone, []);
   await stand.clock.pass(900);
-  assert.equal(nodeHeartbeat.mayReadOldMessages, false);
+  assert.equal(nodeHeartbeat.mayReadStaleMessages, false);
   assert.deepEqual(gone, [2]);
 });
 
 test('what time it is in a slot is not learned from words that waited while this node stood still', () => {
   const told: number[] = [];
-  const slot = { leaderNodeId: 2, clock: { reported: (timeMs: number) => void told.push(timeMs) } };
-  const replicas = { get: () => slot, diskPressure: { heard: () => {} } } as unknown as Replicas;
+  const slot = { leaderNodeId: 2, clock: { onPeerReport: (timeMs: number) => void told.push(timeMs) } };
+  const replicas = { get: () => slot, diskPressure: { onPeerReport: () => {} } } as unknown as Replicas;
   const content = new HeartbeatContent({ monotonicMs: () => 0 }, replicas);
-  const frame = { space: AMPLE, stopping: false, busyMs: 0 } as const;
-  for (const mayReadOldMessages of [true, false])
-    content.heard(
+  const frame = { space: DISK_OK, stopping: false, busyMs: 0 } as const;
+  for (const mayReadStaleMessages of [true, false])
+    content.onHeartbeat(
       2,
-      { ...frame, times: [{ groupId: 1, timeMs: mayReadOldMessages ? 5 : 7 }] },
-      { reported: () => {}, mayReadOldMessages },
+      { ...frame, times: [{ groupId: 1, timeMs: mayReadStaleMessages ? 5 : 7 }] },
+      { onHeartbeat: () => {}, mayReadStaleMessages },
     );
   assert.deepEqual(told, [7]);
 });
@@ -116,24 +116,24 @@ test('after close there is no beat', async () => {
 
 test('nobody hands anything to a peer that is about to stop, until it is connected anew', () => {
   const stand = new Stand();
-  stand.nodeHeartbeat.connected(2);
-  assert(stand.nodeHeartbeat.isStaying(2) && stand.nodeHeartbeat.isAnyoneStaying);
-  stand.nodeHeartbeat.reported(2, { stopping: true, busyMs: 0 });
+  stand.nodeHeartbeat.onConnected(2);
+  assert(stand.nodeHeartbeat.isAvailable(2) && stand.nodeHeartbeat.isAnyPeerAvailable);
+  stand.nodeHeartbeat.onHeartbeat(2, { stopping: true, busyMs: 0 });
   assert(
     stand.nodeHeartbeat.isReachable(2) &&
-      !stand.nodeHeartbeat.isStaying(2) &&
-      !stand.nodeHeartbeat.isAnyoneStaying,
+      !stand.nodeHeartbeat.isAvailable(2) &&
+      !stand.nodeHeartbeat.isAnyPeerAvailable,
   );
-  stand.nodeHeartbeat.connected(2);
-  assert(stand.nodeHeartbeat.isStaying(2));
+  stand.nodeHeartbeat.onConnected(2);
+  assert(stand.nodeHeartbeat.isAvailable(2));
 });
 
 test('a peer that says how long it will be busy is not missed before, and is afterwards', async () => {
   const stand = new Stand();
   stand.nodeHeartbeat.start();
-  stand.nodeHeartbeat.connected(2);
-  stand.nodeHeartbeat.reported(2, { stopping: false, busyMs: 3000 });
-  stand.nodeHeartbeat.heard(2);
+  stand.nodeHeartbeat.onConnected(2);
+  stand.nodeHeartbeat.onHeartbeat(2, { stopping: false, busyMs: 3000 });
+  stand.nodeHeartbeat.onMessage(2);
   await stand.clock.pass(4200);
   assert.deepEqual(stand.take(), ['2 back']);
   await stand.clock.pass(600);

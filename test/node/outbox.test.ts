@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Outbox } from '../../src/node/peers/outbox.js';
 import type { Message } from '../../src/raft/message.js';
-import { createCodec } from '../../src/rpc/codec/raft-codec.js';
+import { createRaftCodec } from '../../src/rpc/codec/raft-codec.js';
 import { decodeEntries, encodeEntries } from '../../src/storage/binlog/record.js';
 
-const codec = createCodec({ encodeEntries, decodeEntries });
+const codec = createRaftCodec({ encodeEntries, decodeEntries });
 
 function sending(): { outbox: Outbox; letters: string[] } {
   const letters: string[] = [];
@@ -32,7 +32,7 @@ const heartbeat: Message = {
   commit: 1,
   readRound: 0,
   sentAtMs: 5,
-  sleep: false,
+  quiesce: false,
 };
 const reply: Message = {
   ...envelope,
@@ -50,11 +50,11 @@ function append(bytes: number): Message {
 
 test('a turn becomes one letter a node and lane, in the order of the messages; what a client waits for leaves first', () => {
   const { outbox, letters } = sending();
-  outbox.post(2, 7, append(10));
-  outbox.post(2, 8, heartbeat);
-  outbox.post(2, 8, append(10));
-  outbox.post(3, 7, append(10));
-  outbox.post(2, 7, reply);
+  outbox.enqueue(2, 7, append(10));
+  outbox.enqueue(2, 8, heartbeat);
+  outbox.enqueue(2, 8, append(10));
+  outbox.enqueue(3, 7, append(10));
+  outbox.enqueue(2, 7, reply);
   assert.deepEqual(letters, []);
   outbox.flush();
   assert.deepEqual(letters, [
@@ -69,6 +69,6 @@ test('a turn becomes one letter a node and lane, in the order of the messages; w
 
 test('bulk leaves in pieces, so that slots take turns', () => {
   const { outbox, letters } = sending();
-  for (const groupId of [7, 8]) outbox.post(2, groupId, append(300_000));
+  for (const groupId of [7, 8]) outbox.enqueue(2, groupId, append(300_000));
   assert.deepEqual(letters, ['2 sync 7:append', '2 sync 8:append']);
 });

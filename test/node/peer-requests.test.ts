@@ -14,7 +14,7 @@ interface Asked {
 
 class Peer {
   readonly done: string[] = [];
-  readonly refused: string[] = [];
+  readonly rejected: string[] = [];
   hasRoom = true;
   /** In this turn of the event loop. */
   left = Number.POSITIVE_INFINITY;
@@ -33,7 +33,7 @@ class Peer {
   ask(access: Asked['access'], ...requests: readonly string[]): void {
     for (const request of requests) {
       const [session, name] = request.split(' ') as [string, string];
-      if (!this.requests.add(PEER, { session, access, name }, MESSAGE_BYTES)) this.refused.push(name);
+      if (!this.requests.add(PEER, { session, access, name }, MESSAGE_BYTES)) this.rejected.push(name);
     }
   }
 
@@ -55,7 +55,7 @@ test('a peer that has large replies to take still gets its writes done, but for 
   peer.turns(10);
   assert.deepEqual(peer.done, ['write2', 'write4']);
   peer.hasRoom = true;
-  peer.requests.goOn();
+  peer.requests.scheduleRun();
   peer.turns(10);
   assert.deepEqual(peer.done, ['write2', 'write4', 'read1', 'write3', 'read5']);
 });
@@ -75,10 +75,10 @@ test('a peer that takes no replies has only so much waiting: more is refused, ot
   const peer = new Peer();
   peer.hasRoom = false;
   for (let count = 1; count <= 12; count++) peer.ask('read', `a ${count}`);
-  assert.deepEqual(peer.refused, ['11', '12']);
+  assert.deepEqual(peer.rejected, ['11', '12']);
   assert.ok(peer.requests.add(PEER + 1, { session: 'b', access: 'read', name: 'other' }, MESSAGE_BYTES));
   peer.hasRoom = true;
-  peer.requests.goOn();
+  peer.requests.scheduleRun();
   peer.turns(100);
   peer.ask('read', 'a 13');
   assert.equal(peer.done.join(' '), '1 2 3 4 5 6 7 8 9 10 other 13');

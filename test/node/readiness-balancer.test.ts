@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Topology } from '../../src/cluster/topology.js';
-import { Readiness, type ReadinessHost } from '../../src/node/replicas/readiness.js';
-import { Leaders } from '../../src/node/routing/leader-cache.js';
+import { Readiness, type ReadinessDeps } from '../../src/node/replicas/readiness.js';
+import { LeaderCache } from '../../src/node/routing/leader-cache.js';
 import { TopologyView } from '../../src/node/topology/topology-view.js';
 import { VirtualClock } from '../pm/virtual-env.js';
 
@@ -14,11 +14,11 @@ function world(members: readonly number[]) {
   const clock = new VirtualClock();
   const { env } = clock.env(1);
   const asked: number[] = [];
-  const leaders = new Leaders(env, {
+  const leaders = new LeaderCache(env, {
     membersOf: () => members,
-    ask: (_, groupId, answer) => {
+    queryLeader: (_, groupId, reply) => {
       asked.push(groupId);
-      if (groupId === 2) answer({ nodeId: 2, term: 1 });
+      if (groupId === 2) reply({ nodeId: 2, term: 1 });
     },
   });
   const node = { zone: '', host: 'h', peerPort: 1, respPort: 1, clusterPort: 1, httpPort: 1 };
@@ -40,7 +40,7 @@ function world(members: readonly number[]) {
   const host = {
     stopping: false,
     nodeId: 1,
-    placement: { trouble: '' },
+    placement: { sessionError: '' },
     replicas: { get: () => undefined },
     leaders,
     settings: { router: { noLeaderTimeoutMs: NO_LEADER_MS } },
@@ -50,13 +50,13 @@ function world(members: readonly number[]) {
     isReachable: () => true,
     members: () => members,
   };
-  const readiness = new Readiness(host satisfies ReadinessHost);
+  const readiness = new Readiness(host satisfies ReadinessDeps);
   return { clock, host, leaders, asked, topology, reasons: () => readiness.reasons().join('; ') };
 }
 
 test('it says in a line why it is not ready, and what PM has against it', () => {
   const { host, topology, reasons } = world([1, 2, 3]);
-  host.placement.trouble = 'pm:9300: the cluster token is missing or wrong';
+  host.placement.sessionError = 'pm:9300: the cluster token is missing or wrong';
   assert.equal(
     reasons(),
     '2 slots have no leader that this node knows: pm:9300: the cluster token is missing or wrong',
@@ -73,26 +73,26 @@ test('it says in a line why it is not ready, and what PM has against it', () => 
 
 test('an election is no reason, and neither is a slot that others can not help with; no leader for as long as clients wait is one', async () => {
   const { clock, leaders, reasons } = world([1, 2, 3]);
-  leaders.learn(1, { nodeId: 2, term: 1 });
+  leaders.update(1, { nodeId: 2, term: 1 });
   assert.equal(reasons(), '1 slots have no leader that this node knows');
-  leaders.learn(2, { nodeId: 3, term: 1 });
+  leaders.update(2, { nodeId: 3, term: 1 });
   assert.equal(reasons(), '');
-  leaders.learn(1, { nodeId: 0, term: 2 });
+  leaders.update(1, { nodeId: 0, term: 2 });
   await clock.pass(10 * NO_LEADER_MS);
   assert.equal(reasons(), '', 'one slot without a leader');
-  leaders.learn(2, { nodeId: 0, term: 2 });
+  leaders.update(2, { nodeId: 0, term: 2 });
   assert.equal(reasons(), '', 'an election');
   await clock.pass(NO_LEADER_MS - 1);
   assert.equal(reasons(), '');
   await clock.pass(2);
   assert.equal(reasons(), '2 slots have no leader that this node knows');
-  leaders.learn(2, { nodeId: 3, term: 3 });
+  leaders.update(2, { nodeId: 3, term: 3 });
   assert.equal(reasons(), '');
 });
 
 test('a slot that has lost its majority does not keep a node that starts from being ready for ever', async () => {
   const { clock, leaders, reasons } = world([1, 2, 3]);
-  leaders.learn(1, { nodeId: 2, term: 1 });
+  leaders.update(1, { nodeId: 2, term: 1 });
   assert.notEqual(reasons(), '');
   await clock.pass(10_001);
   assert.equal(reasons(), '');

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Topology } from '../../src/cluster/topology.js';
-import { Readiness, type ReadinessHost } from '../../src/node/replicas/readiness.js';
+import { Readiness, type ReadinessDeps } from '../../src/node/replicas/readiness.js';
 import { TopologyView } from '../../src/node/topology/topology-view.js';
 
 const ports = { respPort: 1, clusterPort: 2, httpPort: 3 };
@@ -17,12 +17,12 @@ function hostOf(
   tables: Topology['tables'],
   reachable: readonly number[],
   led: readonly number[],
-): ReadinessHost {
+): ReadinessDeps {
   const view = new TopologyView({ clusterId: 'c', epoch: 1, nodes, tables });
   return {
     ...{ stopping: false, nodeId: 1, replicas: { get: () => undefined }, topology: () => view },
     leaders: {
-      of: (groupId) => (led.includes(groupId) ? { nodeId: 2, term: 1 } : undefined),
+      get: (groupId) => (led.includes(groupId) ? { nodeId: 2, term: 1 } : undefined),
       whenKnown: () => {},
       stopWaiting: () => {},
     },
@@ -43,17 +43,17 @@ test('a new cluster without its table: what the placement manager said it waits 
 
 test('after a restart: who is missing for the slots that nobody leads', () => {
   const readiness = new Readiness(hostOf([table], [], []));
-  const why = '2 slots have no leader that this node knows; not reached: node-2 (h:9422), node-3 (h:9423)';
-  assert.deepEqual(readiness.reasons(), [why]);
-  assert.equal(readiness.waiting(), why);
+  const reason = '2 slots have no leader that this node knows; not reached: node-2 (h:9422), node-3 (h:9423)';
+  assert.deepEqual(readiness.reasons(), [reason]);
+  assert.equal(readiness.waitReason(), reason);
 });
 
 test('a node that serves some slots is ready, and still tells what the others wait for', () => {
   const host = { ...hostOf([table], [2], [1, 2]) };
   const readiness = new Readiness(host);
   assert.deepEqual(readiness.reasons(), []);
-  assert.equal(readiness.waiting(), '');
+  assert.equal(readiness.waitReason(), '');
   Object.assign(host, hostOf([table], [2], [1]));
   assert.deepEqual(readiness.reasons(), []);
-  assert.match(readiness.waiting(), /^1 slots have no leader .*not reached: node-3/);
+  assert.match(readiness.waitReason(), /^1 slots have no leader .*not reached: node-3/);
 });

@@ -20,7 +20,7 @@ export function recoveredReplica(
     lastIndex: 0,
     runs: [],
     entries: [],
-    damaged: undefined,
+    corruptionReason: undefined,
     ...more,
   };
 }

@@ -6,17 +6,17 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import type { GroupInfo, GroupMember } from '../../src/cluster/topology.js';
-import { Removals } from '../../src/node/replicas/replica-gc.js';
+import { ReplicaGc } from '../../src/node/replicas/replica-gc.js';
 import { Replicas } from '../../src/node/replicas/replicas.js';
-import type { RemovalAnswer } from '../../src/node/routing/forwarder.js';
+import type { RemovalProof } from '../../src/node/routing/forwarder.js';
 import { TopologyView } from '../../src/node/topology/topology-view.js';
 import type { MemberId, Message } from '../../src/raft/message.js';
 import type { Reply } from '../../src/resp/reply.js';
 import { stateMachine } from '../../src/scripting/state-machine.js';
 import { Checkpointer } from '../../src/slot/checkpoint/checkpointer.js';
-import { PartedEngine } from '../../src/slot/engine/range-mapped-engine.js';
-import { decodeDescriptor, memberOf } from '../../src/slot/model/replica-descriptor.js';
-import { Pump } from '../../src/slot/raft-scheduler.js';
+import { RangeMappedEngine } from '../../src/slot/engine/range-mapped-engine.js';
+import { decodeDescriptor, toMemberId } from '../../src/slot/model/replica-descriptor.js';
+import { RaftScheduler } from '../../src/slot/raft-scheduler.js';
 import { SharedPool } from '../../src/slot/state/pool/shared-pool.js';
 import type { RecoveredReplica } from '../../src/storage/binlog/binlog.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
@@ -27,8 +27,8 @@ import { recoveredReplica } from './recovered.js';
 
 const SELF = 4;
 const GROUP = 10;
-const FIRST = memberOf(SELF, 1);
-const SECOND = memberOf(SELF, 2);
+const FIRST = toMemberId(SELF, 1);
+const SECOND = toMemberId(SELF, 2);
 
 class Ground {
   readonly clock = new VirtualClock();
@@ -37,21 +37,21 @@ class Ground {
   /** Leaders that spoke to members that are not here. */
   readonly heard: string[] = [];
   readonly binlog = new HandBinlog((what) => void this.events.push(what));
-  readonly engine = new PartedEngine(new MemoryEngine());
+  readonly engine = new RangeMappedEngine(new MemoryEngine());
   readonly checkpointer = new Checkpointer(this.env, this.engine, CHECKPOINT, 0, fail);
-  readonly pump = new Pump<Reply>(this.env, this.binlog, 10, fail, () => {});
+  readonly scheduler = new RaftScheduler<Reply>(this.env, this.binlog, 10, fail, () => {});
   readonly replicas = new Replicas({
     env: this.env,
     engine: this.engine,
     binlog: this.binlog,
-    pump: this.pump,
+    scheduler: this.scheduler,
     checkpointer: this.checkpointer,
-    machineIn: () => stateMachine,
+    stateMachineFor: () => stateMachine,
     settings: SETTINGS,
     pool: new SharedPool(SETTINGS),
     snapshots: noSnapshots(),
-    post: (to, _groupId, message) => void this.events.push(`to ${to}: ${message.kind}`),
-    leaderHeard: (_groupId, { nodeId, term }) => void this.heard.push(`${nodeId} leads in ${term}`),
+    sendRaftMessage: (to, _groupId, message) => void this.events.push(`to ${to}: ${message.kind}`),
+    onLeaderDiscovered: (_groupId, { nodeId, term }) => void this.heard.push(`${nodeId} leads in ${term}`),
     statusChanged: () => {},
     isDown: () => false,
     announceBusy: () => {},
@@ -59,13 +59,13 @@ class Ground {
     featureLevel: () => FEATURE_LEVEL,
     wakeClient: () => true,
     entryApplied: () => {},
-    channels: () => ({ tellAll: () => {}, copiesAreOld: () => {}, keysAreFollowed: false }),
+    channels: () => ({ publishNotices: () => {}, invalidateKeys: () => {}, needsKeyEvents: false }),
     fatal: fail,
   });
   private epoch = 0;
 
   constructor() {
-    this.pump.start();
+    this.scheduler.start();
   }
 
   /** Here and in `this` group, as ids. */
@@ -84,7 +84,7 @@ class Ground {
     };
     const table = { tableId: 4, name: 't', slots: 1, replicas: 3, mode: 'quorum' as const, groups: [group] };
     const view = new TopologyView({ clusterId: 'c', epoch: ++this.epoch, nodes: [], tables: [table] });
-    return this.clock.settle(this.replicas.follow(view, SELF));
+    return this.clock.settle(this.replicas.applyTopology(view, SELF));
   }
 
   /** What a leader says to one of its members. */
@@ -95,8 +95,8 @@ class Ground {
   }
 }
 
-function fail(why: unknown): void {
-  assert.fail(String(why));
+function fail(reason: unknown): void {
+  assert.fail(String(reason));
 }
 
 function members(...incarnations: readonly number[]): readonly GroupMember[] {
@@ -145,8 +145,8 @@ test("nobody is born of a candidate, an answer, an unknown group, an undesired o
   await ground.call(FIRST);
   await ground.desired(members(2));
   await ground.call(FIRST);
-  await ground.call(memberOf(5, 1));
-  await ground.call(memberOf(SELF, 0));
+  await ground.call(toMemberId(5, 1));
+  await ground.call(toMemberId(SELF, 0));
   await ground.call(SECOND, { kind: 'preVote', lastIndex: 9, lastTerm: 9, transfer: false });
   await ground.call(SECOND, { kind: 'vote', lastIndex: 9, lastTerm: 9, transfer: true });
   await ground.call(SECOND, { kind: 'timeoutNow' });
@@ -168,7 +168,7 @@ test('called, and not wished any more before its turn came: not born', async () 
   ground.binlog.flush();
   await held;
   await ground.clock.pass(50);
-  assert.deepEqual(ground.here, [memberOf(SELF, 0)], 'and one replica of a group a node');
+  assert.deepEqual(ground.here, [toMemberId(SELF, 0)], 'and one replica of a group a node');
 });
 
 test('while an older member stands, a newer one waits; when that is destroyed, it is born, and the older never again', async () => {
@@ -234,8 +234,8 @@ test('an answer of an older term than the member has heard of destroys nothing',
 test('only a leader that has applied an entry of its term, under a plain configuration, says that a member is removed', async () => {
   const ground = new Ground();
   await ground.desired(undefined, [SELF]);
-  const stranger = memberOf(9, 3);
-  const standing = (): RemovalAnswer => ground.replicas.removalProof(GROUP, stranger, 0);
+  const stranger = toMemberId(9, 3);
+  const standing = (): RemovalProof => ground.replicas.removalProof(GROUP, stranger, 0);
   assert.equal(ground.replicas.removalProof(GROUP + 1, stranger, 0).verdict, 'unknown', 'no replica here');
   assert.equal(standing().verdict, 'unknown', 'no leader yet');
   ground.binlog.prompt = false;
@@ -252,8 +252,8 @@ test('only a leader that has applied an entry of its term, under a plain configu
   await ground.clock.pass(20);
   assert.equal(slot.status.lastIndex, lastIndex + 1, 'so it adds one');
   assert.deepEqual(standing(), { verdict: 'removed', term: slot.status.term });
-  assert.equal(ground.replicas.removalProof(GROUP, memberOf(SELF, 0), 0).verdict, 'member');
-  const learner = memberOf(2, 1);
+  assert.equal(ground.replicas.removalProof(GROUP, toMemberId(SELF, 0), 0).verdict, 'member');
+  const learner = toMemberId(2, 1);
   slot.proposeConfiguration({ add: [], addLearners: [learner], remove: [], transition: 'auto' });
   await ground.clock.pass(20);
   assert.equal(ground.replicas.removalProof(GROUP, learner, 0).verdict, 'member', 'a learner belongs to it');
@@ -278,8 +278,8 @@ test('a removed member in a term that its group never heard of is not stuck: the
   await ground.clock.pass(5000);
   const slot = ground.replicas.get(GROUP)!;
   const { term } = slot.status;
-  const stranger = memberOf(9, 3);
-  const ask = (): RemovalAnswer => ground.replicas.removalProof(GROUP, stranger, term + 3);
+  const stranger = toMemberId(9, 3);
+  const ask = (): RemovalProof => ground.replicas.removalProof(GROUP, stranger, term + 3);
   assert.equal(ask().verdict, 'unknown');
   await ground.clock.pass(20);
   assert.deepEqual(ask(), { verdict: 'removed', term });
@@ -287,7 +287,7 @@ test('a removed member in a term that its group never heard of is not stuck: the
   assert.equal(ask().verdict, 'unknown', 'in another term it is confirmed anew');
   await ground.clock.pass(20);
   assert.deepEqual(ask(), { verdict: 'removed', term: term + 4 });
-  assert.equal(ground.replicas.removalProof(GROUP, memberOf(SELF, 0), term + 99).verdict, 'member');
+  assert.equal(ground.replicas.removalProof(GROUP, toMemberId(SELF, 0), term + 99).verdict, 'member');
   assert.equal(slot.status.term, term + 4, "a member's term comes by its own messages");
 });
 
@@ -312,37 +312,37 @@ test('a replica that is not wished asks, the leader it knows and others by turns
   await ground.call(FIRST);
   await ground.call(FIRST);
   const asked: number[] = [];
-  let answer: RemovalAnswer = { verdict: 'member', term: 99 };
+  let reply: RemovalProof = { verdict: 'member', term: 99 };
   let onlyLeader: number | undefined;
-  const removals = new Removals({
+  const removals = new ReplicaGc({
     env: ground.env,
     node: { nodeId: SELF, members: () => [1, 2, 3, SELF] },
     replicas: ground.replicas,
-    desired: () => wished,
-    leaders: { of: () => ({ nodeId: 3, term: 5 }) },
+    desired: () => desired,
+    leaders: { get: () => ({ nodeId: 3, term: 5 }) },
     forwarder: {
-      askRemovalProof: (nodeId, groupId, memberId, term, say) => {
+      requestRemovalProof: (nodeId, groupId, memberId, term, say) => {
         assert.deepEqual([groupId, memberId, term], [GROUP, FIRST, 5]);
         asked.push(nodeId);
-        say(onlyLeader === undefined || onlyLeader === nodeId ? answer : { verdict: 'unknown', term: 0 });
+        say(onlyLeader === undefined || onlyLeader === nodeId ? reply : { verdict: 'unknown', term: 0 });
       },
     },
   });
-  let wished: readonly MemberId[] | undefined = [1, 2, 3, FIRST];
+  let desired: readonly MemberId[] | undefined = [1, 2, 3, FIRST];
   removals.start();
   await ground.clock.pass(10_000);
-  wished = undefined;
+  desired = undefined;
   await ground.clock.pass(10_000);
   assert.deepEqual(
     [asked, ground.here],
     [[], [FIRST]],
     'wished, or of a table that is merely missing: nothing to ask',
   );
-  wished = [1, 2, 3];
+  desired = [1, 2, 3];
   await ground.clock.pass(10_000);
   assert.deepEqual(new Set(asked), new Set([1, 2, 3]));
   assert.ok(asked.filter((nodeId) => nodeId === 3).length > asked.length / 3);
-  answer = { verdict: 'unknown', term: 99 };
+  reply = { verdict: 'unknown', term: 99 };
   await ground.clock.pass(5000);
   assert.deepEqual(ground.here, [FIRST]);
   onlyLeader = 2;
@@ -351,7 +351,7 @@ test('a replica that is not wished asks, the leader it knows and others by turns
   await ground.clock.pass(10_000);
   assert.ok(asked.filter((nodeId) => nodeId === 2).length >= asked.length / 2, 'who leads is asked again');
   onlyLeader = undefined;
-  answer = { verdict: 'removed', term: 5 };
+  reply = { verdict: 'removed', term: 5 };
   await ground.clock.pass(5000);
   assert.deepEqual(ground.here, []);
   const { length } = asked;

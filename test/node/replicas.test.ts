@@ -8,10 +8,10 @@ import type { Reply } from '../../src/resp/reply.js';
 import { stateMachine } from '../../src/scripting/state-machine.js';
 import { Checkpointer } from '../../src/slot/checkpoint/checkpointer.js';
 import { readStoredStates } from '../../src/slot/checkpoint/stored-states.js';
-import { PartedEngine } from '../../src/slot/engine/range-mapped-engine.js';
+import { RangeMappedEngine } from '../../src/slot/engine/range-mapped-engine.js';
 import { ALL_HASH_SLOTS } from '../../src/slot/model/position.js';
 import { decodeDescriptor } from '../../src/slot/model/replica-descriptor.js';
-import { Pump } from '../../src/slot/raft-scheduler.js';
+import { RaftScheduler } from '../../src/slot/raft-scheduler.js';
 import { SharedPool } from '../../src/slot/state/pool/shared-pool.js';
 import type { RecoveredReplica } from '../../src/storage/binlog/binlog.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
@@ -27,42 +27,42 @@ class Ground {
   readonly env = this.clock.env(1).env;
   readonly events: string[] = [];
   readonly binlog = new HandBinlog((what) => void this.events.push(what));
-  readonly engine = new PartedEngine(new MemoryEngine());
-  readonly checkpointer = new Checkpointer(this.env, this.engine, CHECKPOINT, 0, (why) =>
-    assert.fail(String(why)),
+  readonly engine = new RangeMappedEngine(new MemoryEngine());
+  readonly checkpointer = new Checkpointer(this.env, this.engine, CHECKPOINT, 0, (reason) =>
+    assert.fail(String(reason)),
   );
-  readonly pump = new Pump<Reply>(
+  readonly scheduler = new RaftScheduler<Reply>(
     this.env,
     this.binlog,
     10,
-    (why) => assert.fail(String(why)),
+    (reason) => assert.fail(String(reason)),
     () => {},
   );
   readonly replicas = new Replicas({
     env: this.env,
     engine: this.engine,
     binlog: this.binlog,
-    pump: this.pump,
+    scheduler: this.scheduler,
     checkpointer: this.checkpointer,
-    machineIn: () => stateMachine,
+    stateMachineFor: () => stateMachine,
     settings: SETTINGS,
     pool: new SharedPool(SETTINGS),
     snapshots: noSnapshots(),
-    post: (to, groupId, message) => void this.events.push(`${groupId} to ${to}: ${message.kind}`),
-    leaderHeard: () => {},
+    sendRaftMessage: (to, groupId, message) => void this.events.push(`${groupId} to ${to}: ${message.kind}`),
+    onLeaderDiscovered: () => {},
     statusChanged: () => {},
     entryApplied: () => {},
-    channels: () => ({ tellAll: () => {}, copiesAreOld: () => {}, keysAreFollowed: false }),
+    channels: () => ({ publishNotices: () => {}, invalidateKeys: () => {}, needsKeyEvents: false }),
     isDown: () => false,
     announceBusy: () => {},
     intervalOf: () => undefined,
     featureLevel: () => FEATURE_LEVEL,
     wakeClient: () => true,
-    fatal: (why) => assert.fail(String(why)),
+    fatal: (reason) => assert.fail(String(reason)),
   });
 
   constructor() {
-    this.pump.start();
+    this.scheduler.start();
   }
 
   get groups(): number[] {
@@ -99,13 +99,15 @@ function topology(
 test('a replica is born where the birth set says so, once, and speaks only when its birth is durable', async () => {
   const ground = new Ground();
   ground.binlog.prompt = false;
-  const following = ground.replicas.follow(topology(1, { 10: [1, 2, 3], 11: [2, 3, 4] }), SELF);
+  const following = ground.replicas.applyTopology(topology(1, { 10: [1, 2, 3], 11: [2, 3, 4] }), SELF);
   await ground.clock.pass(5000);
   assert.deepEqual([ground.groups, ground.events], [[], ['append birth']]);
   ground.binlog.prompt = true;
   ground.binlog.flush();
   await ground.clock.settle(following);
-  await ground.clock.settle(ground.replicas.follow(topology(2, { 10: [1, 2, 3], 11: [2, 3, 4] }), SELF));
+  await ground.clock.settle(
+    ground.replicas.applyTopology(topology(2, { 10: [1, 2, 3], 11: [2, 3, 4] }), SELF),
+  );
   await ground.clock.pass(5000);
   assert.deepEqual(ground.groups, [10]);
   assert.equal(ground.events.filter((event) => event === 'append birth').length, 1);
@@ -116,13 +118,13 @@ test('a replica is born where the birth set says so, once, and speaks only when 
 test('a table that is merely missing loses nothing; one that is named as dropped goes, for good, tombstone first', async () => {
   const ground = new Ground();
   const descriptor = topology(1, { 10: [SELF] });
-  await ground.clock.settle(ground.replicas.follow(descriptor, SELF));
+  await ground.clock.settle(ground.replicas.applyTopology(descriptor, SELF));
   await ground.clock.pass(3000);
-  await ground.clock.settle(ground.checkpointer.round());
-  await ground.clock.settle(ground.replicas.follow(topology(2, {}), SELF));
+  await ground.clock.settle(ground.checkpointer.runRound());
+  await ground.clock.settle(ground.replicas.applyTopology(topology(2, {}), SELF));
   assert.deepEqual(ground.groups, [10]);
   ground.binlog.prompt = false;
-  const burying = ground.replicas.follow(topology(3, {}, [4]), SELF);
+  const burying = ground.replicas.applyTopology(topology(3, {}, [4]), SELF);
   await ground.clock.pass(100);
   assert.equal(ground.events.at(-1), 'append tombstone');
   assert.equal((await readStoredStates(ground.engine)).byReplica.size, 1);
@@ -130,7 +132,7 @@ test('a table that is merely missing loses nothing; one that is named as dropped
   ground.binlog.flush();
   await ground.clock.settle(burying);
   assert.equal((await readStoredStates(ground.engine)).byReplica.size, 0);
-  await ground.clock.settle(ground.replicas.follow(descriptor, SELF));
+  await ground.clock.settle(ground.replicas.applyTopology(descriptor, SELF));
   assert.deepEqual(ground.groups, []);
 });
 
@@ -139,10 +141,10 @@ test('what was buried or is damaged stays shut after a restart, and is not born 
     recoveredReplica(replicaId, { groupId, memberId: SELF, voters: [SELF] }, more);
   const ground = new Ground();
   await ground.replicas.reopen(recovered(1, 10, { tombstone: Buffer.from('x') }), undefined);
-  await ground.replicas.reopen(recovered(2, 11, { damaged: 'a frame is missing' }), undefined);
+  await ground.replicas.reopen(recovered(2, 11, { corruptionReason: 'a frame is missing' }), undefined);
   await ground.replicas.reopen(recovered(3, 12, {}), undefined);
   await ground.clock.settle(
-    ground.replicas.follow(topology(1, { 10: [SELF], 11: [SELF], 12: [SELF], 13: [SELF] }), SELF),
+    ground.replicas.applyTopology(topology(1, { 10: [SELF], 11: [SELF], 12: [SELF], 13: [SELF] }), SELF),
   );
   assert.deepEqual(ground.groups, [12, 13]);
   const births = ground.binlog.batches.flat().filter((record) => record.kind === 'birth');
@@ -154,7 +156,7 @@ test('what was buried or is damaged stays shut after a restart, and is not born 
 
 test('a message for another member, or another group, reaches nobody', async () => {
   const ground = new Ground();
-  await ground.clock.settle(ground.replicas.follow(topology(1, { 10: [1, 2, 3] }), SELF));
+  await ground.clock.settle(ground.replicas.applyTopology(topology(1, { 10: [1, 2, 3] }), SELF));
   const before = ground.replicas.get(10)!.status.term;
   const heartbeat = {
     kind: 'heartbeat',
@@ -163,7 +165,7 @@ test('a message for another member, or another group, reaches nobody', async () 
     commit: 0,
     readRound: 0,
     sentAtMs: 0,
-    sleep: false,
+    quiesce: false,
   } as const;
   ground.replicas.receive(10, { ...heartbeat, to: 4294967296 + SELF });
   ground.replicas.receive(11, { ...heartbeat, to: SELF });
@@ -180,8 +182,8 @@ test('where a split is over and left no replica of the new slot here, one is cre
     ...plain,
     tables: plain.tables.map((table) => ({ ...table, cuts: [cut] })),
   });
-  await ground.clock.settle(ground.replicas.follow(view, SELF));
-  await ground.clock.settle(ground.replicas.settleDamage(view, SELF));
+  await ground.clock.settle(ground.replicas.applyTopology(view, SELF));
+  await ground.clock.settle(ground.replicas.finishRecovery(view, SELF));
   await ground.clock.pass(1000);
   const ask = async (kind: 'preVote' | 'vote'): Promise<void> => {
     ground.replicas.receive(11, {
@@ -197,11 +199,11 @@ test('where a split is over and left no replica of the new slot here, one is cre
   };
   await ask('preVote');
   assert.deepEqual(ground.groups, [10]);
-  const { reshaping } = ground.replicas.get(10)!;
+  const { splitMerge } = ground.replicas.get(10)!;
   const [from, at, to] = [ALL_HASH_SLOTS.from, cut.at, ALL_HASH_SLOTS.to];
   const newSlot = { groupId: 11, interval: { from: at, to }, keys: 0, members: [2, 3] };
-  reshaping.hold();
-  reshaping.propose({ kind: 'split', interval: { from, to: at }, newSlot });
+  splitMerge.pauseWrites();
+  splitMerge.propose({ kind: 'split', interval: { from, to: at }, newSlot });
   await ground.clock.pass(1000);
   assert.deepEqual(ground.groups, [10]);
   await ask('preVote');

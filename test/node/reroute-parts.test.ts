@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { TableInfo } from '../../src/cluster/topology.js';
-import { gate, type Request } from '../../src/commands/core/command-table.js';
-import { planAgain } from '../../src/node/routing/reroute.js';
+import { type Request, resolveCommand } from '../../src/commands/core/command-table.js';
+import { replan } from '../../src/node/routing/reroute.js';
 import type { RoutedCommand } from '../../src/node/routing/route.js';
 import type { Router } from '../../src/node/routing/router.js';
 import { table } from './session-world.js';
@@ -12,10 +12,10 @@ const tableOf = (slots: number): TableInfo => table(0, 'default', slots);
 
 /** The slots of `now` that get the part which was meant for slot 0 of `before`; undefined if the part is refused. */
 function slotsAfter(name: string, before: TableInfo, now: TableInfo): readonly number[] | undefined {
-  const { row, argv } = gate([Buffer.from(name)]) as Request;
+  const { spec, argv } = resolveCommand([Buffer.from(name)]) as Request;
   const node = { topology: () => ({ tableById: () => now }) };
-  const command = { table: before, slot: 0, row, argv } as RoutedCommand;
-  const { plan } = planAgain({ node } as unknown as Router, command, false)!;
+  const command = { table: before, slot: 0, spec, argv } as RoutedCommand;
+  const { plan } = replan({ node } as unknown as Router, command, false)!;
   return plan !== 'unit' && plan.kind === 'parts' ? plan.parts.map(({ slot }) => slot) : undefined;
 }
 

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { TableInfo } from '../../src/cluster/topology.js';
-import type { Args, CommandRow } from '../../src/commands/core/command-spec.js';
-import { gate, isWrite, type Request } from '../../src/commands/core/command-table.js';
+import type { Args, CommandSpec } from '../../src/commands/core/command-spec.js';
+import { isWrite, type Request, resolveCommand } from '../../src/commands/core/command-table.js';
 import type { CommandSender, RouteOutcome } from '../../src/node/routing/route.js';
 import { slotOfKey } from '../../src/slot/model/table-layout.js';
 import { Fleet } from './fleet.js';
@@ -16,7 +16,7 @@ const [left, right] = [0, 1].map((slot) => keys.find((key) => slotOfKey(now, Buf
 /** A client whose node sends by the table of one slot, and reroutes by the table of two. Node 2 leads both. */
 class Client implements CommandSender {
   readonly fleet = new Fleet();
-  readonly answered: string[] = [];
+  readonly replied: string[] = [];
 
   constructor() {
     this.fleet.table = now;
@@ -24,29 +24,29 @@ class Client implements CommandSender {
   }
 
   send(words: string): void {
-    const { row, argv } = gate(words.split(' ').map((word) => Buffer.from(word))) as Request;
-    this.route(before, 0, row, argv, ({ kind }) => this.answered.push(`${row.name} ${kind}`));
+    const { spec, argv } = resolveCommand(words.split(' ').map((word) => Buffer.from(word))) as Request;
+    this.route(before, 0, spec, argv, ({ kind }) => this.replied.push(`${spec.name} ${kind}`));
   }
 
   route(
     to: TableInfo,
     slot: number,
-    row: CommandRow,
+    spec: CommandSpec,
     argv: Args,
     done: (outcome: RouteOutcome) => void,
-    untilMs?: number,
+    rerouteDeadlineMs?: number,
   ): void {
     this.fleet.session.add(to.groups[slot]!.groupId, {
-      kind: isWrite(row) ? 'write' : 'read',
-      here: false,
-      group: { kind: 'lone', commands: [argv] },
-      command: { sender: this, table: to, slot, row, argv, untilMs },
-      skipsHold: untilMs !== undefined,
+      kind: isWrite(spec) ? 'write' : 'read',
+      allowFollowerRead: false,
+      body: { kind: 'lone', commands: [argv] },
+      command: { sender: this, table: to, slot, spec, argv, rerouteDeadlineMs },
+      skipsHold: rerouteDeadlineMs !== undefined,
       done,
     });
   }
 
-  async runAsUnit(): Promise<RouteOutcome> {
+  async runAsDistTxn(): Promise<RouteOutcome> {
     return { kind: 'done', replies: [] };
   }
 }
@@ -55,15 +55,15 @@ test('a command whose keys were parted waits for one before it, also when that o
   const client = new Client();
   const { fleet } = client;
   for (const words of [`SET ${left} 1`, `RENAME ${left} ${right}`, `GET ${right}`]) client.send(words);
-  for (const sent of fleet.sent.slice()) fleet.refused(sent, 'moved');
-  fleet.refused(fleet.sent[3]!, 'moved');
+  for (const sent of fleet.sent.slice()) fleet.rejected(sent, 'moved');
+  fleet.rejected(fleet.sent[3]!, 'moved');
   await fleet.clock.pass(100);
   assert.deepEqual(fleet.sentWords.slice(3), [`2: SET ${left} 1`, `2: SET ${left} 1`]);
-  assert.deepEqual(client.answered, []);
+  assert.deepEqual(client.replied, []);
   fleet.done(fleet.sent[4]!);
   await fleet.clock.pass(100);
   fleet.done(fleet.sent[5]!);
-  assert.deepEqual(client.answered, ['set done', 'rename done', 'get done']);
+  assert.deepEqual(client.replied, ['set done', 'rename done', 'get done']);
 });
 
 test('WAIT looks for a rerouted write in the log of its new slot, and for earlier writes where they were made', () => {
@@ -76,7 +76,7 @@ test('WAIT looks for a rerouted write in the log of its new slot, and for earlie
   client.send(`SET ${left} 1`);
   client.send(`SET ${right} 1`);
   fleet.done(fleet.sent[0]!, 'ok', first);
-  fleet.refused(fleet.sent[1]!, 'moved');
+  fleet.rejected(fleet.sent[1]!, 'moved');
   fleet.done(fleet.sent[2]!, 'ok', second);
   assert.deepEqual(Object.fromEntries(fleet.session.writes), {
     [now.groups[0]!.groupId]: first,
@@ -88,14 +88,14 @@ test('a command that was held behind rerouted ones is rerouted in its turn, alth
   const client = new Client();
   const { fleet } = client;
   for (const words of [`SET ${right} 1`, `SET ${left} 1`]) client.send(words);
-  for (const sent of fleet.sent.slice()) fleet.refused(sent, 'moved');
+  for (const sent of fleet.sent.slice()) fleet.rejected(sent, 'moved');
   client.send(`GET ${right}`);
   fleet.done(fleet.sent[2]!);
-  fleet.refused(fleet.sent[3]!, 'moved');
+  fleet.rejected(fleet.sent[3]!, 'moved');
   await fleet.clock.pass(100);
   fleet.done(fleet.sent[4]!);
-  fleet.refused(fleet.sent[5]!, 'moved');
+  fleet.rejected(fleet.sent[5]!, 'moved');
   assert.deepEqual(fleet.sentWords.slice(4), [`2: SET ${left} 1`, `2: GET ${right}`, `2: GET ${right}`]);
   fleet.done(fleet.sent[6]!);
-  assert.deepEqual(client.answered, ['set done', 'set done', 'get done']);
+  assert.deepEqual(client.replied, ['set done', 'set done', 'get done']);
 });

@@ -14,7 +14,7 @@ test('commands to one leader travel together, in order, with the term that they 
   assert.ok(fleet.sent.every(({ request }) => request.expectedTerm === 5 && request.session === 'session'));
   fleet.done(fleet.sent[1]!);
   fleet.done(fleet.sent[0]!);
-  assert.deepEqual(fleet.answers, ['b -> ok', 'a -> ok']);
+  assert.deepEqual(fleet.replies, ['b -> ok', 'a -> ok']);
 });
 
 test('a read is answered at once where it can be, but never before what its session sent that slot earlier', () => {
@@ -25,11 +25,11 @@ test('a read is answered at once where it can be, but never before what its sess
   fleet.ask('write', 'b');
   fleet.ask('read', 'c');
   fleet.ask('read', 'elsewhere', GROUP + 1);
-  assert.deepEqual(fleet.answers, ['a -> now, session', 'elsewhere -> now, session']);
+  assert.deepEqual(fleet.replies, ['a -> now, session', 'elsewhere -> now, session']);
   assert.deepEqual(fleet.sentWords, ['2: b', '2: c']);
   for (const one of fleet.sent) fleet.done(one);
   fleet.ask('read', 'd');
-  assert.deepEqual(fleet.answers.slice(2), ['b -> ok', 'c -> ok', 'd -> now, session']);
+  assert.deepEqual(fleet.replies.slice(2), ['b -> ok', 'c -> ok', 'd -> now, session']);
 });
 
 test('nothing goes to a new leader while the fate of an earlier command is open; another slot does not wait', () => {
@@ -66,13 +66,13 @@ test('definite refusals are tried again in the order sent, after all that was se
   fleet.leads(2, 5);
   for (const word of ['a', 'b', 'c']) fleet.ask('write', word);
   const [a, b, c] = fleet.sent as [Sent, Sent, Sent];
-  fleet.refused(c, 'notLeader', { nodeId: 3, term: 6 });
-  fleet.refused(a, 'notLeader', { nodeId: 3, term: 6 });
+  fleet.rejected(c, 'notLeader', { nodeId: 3, term: 6 });
+  fleet.rejected(a, 'notLeader', { nodeId: 3, term: 6 });
   fleet.ask('write', 'd');
   assert.equal(fleet.sent.length, 3);
-  fleet.refused(b, 'notLeader', { nodeId: 3, term: 6 });
+  fleet.rejected(b, 'notLeader', { nodeId: 3, term: 6 });
   assert.deepEqual(fleet.sentWords.slice(3), ['3: a', '3: b', '3: c', '3: d']);
-  assert.deepEqual(fleet.answers, []);
+  assert.deepEqual(fleet.replies, []);
 });
 
 test('what follows a command that a changed slot sent back goes behind it, whatever became of it before', () => {
@@ -81,8 +81,8 @@ test('what follows a command that a changed slot sent back goes behind it, whate
   fleet.leads(2, 5);
   fleet.ask('write', 'a');
   fleet.ask('read', 'b');
-  fleet.refused(fleet.sent[1]!, 'notLeader');
-  fleet.refused(fleet.sent[0]!, 'moved');
+  fleet.rejected(fleet.sent[1]!, 'notLeader');
+  fleet.rejected(fleet.sent[0]!, 'moved');
   fleet.ask('read', 'c');
   fleet.leads(2, 6);
   assert.deepEqual(fleet.sentWords.slice(2), ['2: a', '2: b']);
@@ -96,7 +96,7 @@ test('a refusal that names the new leader does not let a later command pass, alt
   fleet.ask('write', 'a');
   fleet.leaders.forgetNode(2);
   fleet.ask('write', 'b');
-  fleet.refused(fleet.sent[0]!, 'notLeader', { nodeId: 3, term: 6 });
+  fleet.rejected(fleet.sent[0]!, 'notLeader', { nodeId: 3, term: 6 });
   assert.deepEqual(fleet.sentWords, ['2: a', '3: a', '3: b']);
 });
 
@@ -108,8 +108,8 @@ test('nor does such a refusal let a later command follow moved keys before it', 
   fleet.ask('write', 'b');
   fleet.leaders.forgetNode(2);
   fleet.ask('write', 'c');
-  fleet.refused(fleet.sent[0]!, 'moved');
-  fleet.refused(fleet.sent[1]!, 'notLeader', { nodeId: 3, term: 6 });
+  fleet.rejected(fleet.sent[0]!, 'moved');
+  fleet.rejected(fleet.sent[1]!, 'notLeader', { nodeId: 3, term: 6 });
   assert.deepEqual(fleet.sentWords.slice(2), ['3: a', '3: b', '3: c']);
 });
 
@@ -119,15 +119,15 @@ test('the members change under way: who led is gone, those there are now are ask
   fleet.ask('write', 'a');
   fleet.ask('read', 'b');
   // Handed over, and then without its replica: it knows of nobody.
-  for (const one of fleet.sent.slice()) fleet.refused(one, 'notLeader');
+  for (const one of fleet.sent.slice()) fleet.rejected(one, 'notLeader');
   await fleet.clock.pass(200);
-  assert.deepEqual([fleet.sent.length, fleet.answers], [2, []]);
+  assert.deepEqual([fleet.sent.length, fleet.replies], [2, []]);
   fleet.members = [4, 5];
   fleet.opinions.set(5, { nodeId: 4, term: 7 });
   await fleet.clock.pass(200);
   assert.deepEqual(fleet.sentWords.slice(2), ['4: a', '4: b']);
   for (const one of fleet.sent.slice(2)) fleet.done(one);
-  assert.deepEqual(fleet.answers, ['a -> ok', 'b -> ok']);
+  assert.deepEqual(fleet.replies, ['a -> ok', 'b -> ok']);
 });
 
 test('a write whose fate is unknown is told so and not sent again; a read is sent again', () => {
@@ -136,20 +136,20 @@ test('a write whose fate is unknown is told so and not sent again; a read is sen
   fleet.ask('write', 'w');
   fleet.ask('read', 'r');
   fleet.down(2);
-  assert.deepEqual(fleet.answers, ['w -> unknown']);
+  assert.deepEqual(fleet.replies, ['w -> unknown']);
   fleet.leads(3, 6);
   assert.deepEqual(fleet.sentWords, ['2: w', '2: r', '3: r']);
   fleet.done(fleet.sent[0]!);
-  assert.deepEqual(fleet.answers, ['w -> unknown']);
+  assert.deepEqual(fleet.replies, ['w -> unknown']);
 });
 
 test('other refusals are answers, not reasons to try again', () => {
-  for (const why of ['busy', 'tooLarge', 'diskFull', 'timeout'] as const) {
+  for (const reason of ['busy', 'tooLarge', 'diskFull', 'timeout'] as const) {
     const fleet = new Fleet();
     fleet.leads(2, 5);
     fleet.ask('write', 'w');
-    fleet.refused(fleet.sent[0]!, why);
-    assert.deepEqual(fleet.answers, [`w -> ${why}`]);
+    fleet.rejected(fleet.sent[0]!, reason);
+    assert.deepEqual(fleet.replies, [`w -> ${reason}`]);
     assert.equal(fleet.sent.length, 1);
   }
 });
@@ -158,11 +158,11 @@ test('without a leader members are asked, a few times a second, and after the bo
   const fleet = new Fleet();
   fleet.ask('write', 'w');
   await fleet.clock.pass(1999);
-  assert.deepEqual(fleet.answers, []);
+  assert.deepEqual(fleet.replies, []);
   assert.ok(fleet.questions.length >= 10 && fleet.questions.length <= 50, `${fleet.questions.length}`);
   assert.deepEqual(new Set(fleet.questions), new Set([2, 3]));
   await fleet.clock.pass(2);
-  assert.deepEqual(fleet.answers, ['w -> noLeader']);
+  assert.deepEqual(fleet.replies, ['w -> noLeader']);
   const asked = fleet.questions.length;
   await fleet.clock.pass(1000);
   assert.ok(fleet.questions.length <= asked + 1, 'nobody waits, nobody is asked');
@@ -184,12 +184,12 @@ test('a member that keeps naming a leader that refuses costs a few requests a se
   for (const member of [2, 3]) fleet.opinions.set(member, opinion);
   fleet.leads(3, 4);
   fleet.ask('write', 'w');
-  for (let passed = 0; passed < 2500 && fleet.answers.length === 0; passed++) {
+  for (let passed = 0; passed < 2500 && fleet.replies.length === 0; passed++) {
     const last = fleet.sent.at(-1)!;
-    fleet.refused(last, 'notLeader', opinion);
+    fleet.rejected(last, 'notLeader', opinion);
     await fleet.clock.pass(1);
   }
-  assert.deepEqual(fleet.answers, ['w -> noLeader']);
+  assert.deepEqual(fleet.replies, ['w -> noLeader']);
   assert.ok(fleet.sent.length < 60, `${fleet.sent.length}`);
 });
 
@@ -198,7 +198,7 @@ test('a peer that cannot be reached is a definite refusal: nothing went out', as
   fleet.leads(2, 5);
   fleet.unreachable.add(2);
   fleet.ask('write', 'w');
-  assert.deepEqual([fleet.answers, fleet.sent], [[], []]);
+  assert.deepEqual([fleet.replies, fleet.sent], [[], []]);
   fleet.leads(3, 6);
   assert.deepEqual(fleet.sentWords, ['3: w']);
 });
@@ -209,9 +209,9 @@ test('where no reply comes after the deadline and its grace, a write is of unkno
   fleet.ask('write', 'w');
   fleet.ask('read', 'r');
   await fleet.clock.pass(1400);
-  assert.deepEqual(fleet.answers, []);
+  assert.deepEqual(fleet.replies, []);
   await fleet.clock.pass(600);
-  assert.deepEqual(fleet.answers, ['w -> unknown', 'r -> timeout']);
+  assert.deepEqual(fleet.replies, ['w -> unknown', 'r -> timeout']);
   assert.equal(fleet.sent.length, 2);
 });
 
@@ -224,7 +224,7 @@ test('who waits for a peer that answers others is not late, however long it take
     fleet.done(one);
   }
   assert.deepEqual(
-    fleet.answers,
+    fleet.replies,
     fleet.sent.map(({ words }) => `${words} -> ok`),
   );
 });
@@ -239,20 +239,20 @@ test('a request that has waited long for its turn has all its time when the turn
   fleet.leaders.forgetNode(3);
   fleet.done(fleet.sent[0]!);
   await fleet.clock.pass(1900);
-  assert.deepEqual(fleet.answers, ['slow -> ok']);
+  assert.deepEqual(fleet.replies, ['slow -> ok']);
   fleet.leads(3, 7);
   assert.deepEqual([fleet.sent[1]!.words, fleet.sent[1]!.request.remainingMs], ['next', 5000]);
 });
 
 test('a read whose leader is lost again and again is asked again for as long as one may take, then told that it was not done', async () => {
   const fleet = new Fleet({ requestTimeoutMs: 1000, noLeaderTimeoutMs: 500 });
-  for (let term = 1; fleet.answers.length === 0 && term < 100; term++) {
+  for (let term = 1; fleet.replies.length === 0 && term < 100; term++) {
     fleet.leads(2, term);
     if (term === 1) fleet.ask('read', 'r');
     await fleet.clock.pass(100);
     fleet.down(2);
   }
-  assert.deepEqual(fleet.answers, ['r -> timeout']);
+  assert.deepEqual(fleet.replies, ['r -> timeout']);
   assert.ok(fleet.sent.length >= 10, `${fleet.sent.length}`);
 });
 
@@ -265,7 +265,7 @@ test('a group led here goes to the own replica, and its refusal names who leads'
     [['w', 5]],
   );
   fleet.ownView = { nodeId: 2, term: 6 };
-  fleet.local[0]!.request.done({ kind: 'refused', why: 'notLeader' });
+  fleet.local[0]!.request.done({ kind: 'refused', reason: 'notLeader' });
   assert.deepEqual(fleet.sentWords, ['2: w']);
 });
 
@@ -275,11 +275,11 @@ test('a read for the own replica goes there whoever leads; refused, it takes the
   fleet.ownView = { nodeId: 2, term: 5 };
   fleet.askHere('r');
   assert.deepEqual(
-    fleet.local.map(({ words, expectedTerm, request }) => [words, expectedTerm, request.here]),
+    fleet.local.map(({ words, expectedTerm, request }) => [words, expectedTerm, request.allowFollowerRead]),
     [['r', 0, true]],
   );
   assert.deepEqual(fleet.sentWords, []);
-  fleet.local[0]!.request.done({ kind: 'refused', why: 'notLeader' });
+  fleet.local[0]!.request.done({ kind: 'refused', reason: 'notLeader' });
   assert.deepEqual(fleet.sentWords, ['2: r']);
 });
 
@@ -291,10 +291,10 @@ test('a read that the own replica refuses goes to the leader although a later on
   fleet.askHere('r');
   fleet.local[1]!.request.done({ kind: 'done', replies: [bulk('ok')] });
   // It has met a key that is to expire.
-  fleet.local[0]!.request.done({ kind: 'refused', why: 'notLeader' });
+  fleet.local[0]!.request.done({ kind: 'refused', reason: 'notLeader' });
   assert.deepEqual(fleet.sentWords, ['2: due']);
   fleet.done(fleet.sent[0]!);
-  assert.deepEqual(fleet.answers, ['r -> ok', 'due -> ok']);
+  assert.deepEqual(fleet.replies, ['r -> ok', 'due -> ok']);
 });
 
 test('a read that the own replica refuses late has the whole time to find a leader', async () => {
@@ -304,9 +304,9 @@ test('a read that the own replica refuses late has the whole time to find a lead
   fleet.askHere('r');
   await fleet.clock.pass(2500);
   fleet.ownView = { nodeId: 0, term: 6 };
-  fleet.local[0]!.request.done({ kind: 'refused', why: 'notLeader' });
+  fleet.local[0]!.request.done({ kind: 'refused', reason: 'notLeader' });
   await fleet.clock.pass(1900);
-  assert.deepEqual([fleet.answers, fleet.sentWords], [[], []]);
+  assert.deepEqual([fleet.replies, fleet.sentWords], [[], []]);
   fleet.leads(3, 6);
   assert.deepEqual(fleet.sentWords, ['3: r']);
 });
@@ -317,8 +317,8 @@ test('a write that a later read has passed is refused: it would run after what h
   fleet.ask('write', 'w');
   fleet.ask('read', 'r');
   fleet.done(fleet.sent[1]!);
-  fleet.refused(fleet.sent[0]!, 'notLeader', { nodeId: 3, term: 6 });
-  assert.deepEqual(fleet.answers, ['r -> ok', 'w -> noLeader']);
+  fleet.rejected(fleet.sent[0]!, 'notLeader', { nodeId: 3, term: 6 });
+  assert.deepEqual(fleet.replies, ['r -> ok', 'w -> noLeader']);
 });
 
 test("a read for the own replica waits for the session's writes that are open elsewhere", () => {
@@ -363,12 +363,12 @@ test('a replica that says it leads and refuses is asked again later, not at once
   fleet.ownView = { nodeId: SELF, term: 5 };
   fleet.leads(SELF, 5);
   fleet.ask('write', 'w');
-  for (let passed = 0, refused = 0; passed < 2100; passed++) {
-    if (refused < fleet.local.length)
-      fleet.local[refused++]!.request.done({ kind: 'refused', why: 'notLeader' });
+  for (let passed = 0, rejected = 0; passed < 2100; passed++) {
+    if (rejected < fleet.local.length)
+      fleet.local[rejected++]!.request.done({ kind: 'refused', reason: 'notLeader' });
     await fleet.clock.pass(1);
   }
-  assert.deepEqual(fleet.answers, ['w -> noLeader']);
+  assert.deepEqual(fleet.replies, ['w -> noLeader']);
   assert.ok(fleet.local.length < 60, `${fleet.local.length}`);
 });
 
@@ -402,9 +402,9 @@ test('whatever leaders and peers do: each command is answered once, a write is o
         fleet.done(next);
       }
       if (one.kind === 'refuse' && open.length > 0) {
-        const [refused] = open.splice(0, open.length);
-        const all = [refused!, ...fleet.sent.filter((sent) => sent !== refused && fleetOpen(fleet, sent))];
-        for (const sent of all) fleet.refused(sent, 'notLeader');
+        const [rejected] = open.splice(0, open.length);
+        const all = [rejected!, ...fleet.sent.filter((sent) => sent !== rejected && fleetOpen(fleet, sent))];
+        for (const sent of all) fleet.rejected(sent, 'notLeader');
       }
       if (one.kind === 'down') {
         for (let i = open.length - 1; i >= 0; i--) if (open[i]!.peer === one.node) open.splice(i, 1);
@@ -415,8 +415,8 @@ test('whatever leaders and peers do: each command is answered once, a write is o
     }
     // Who waits for the fate of those before it has its own time afterwards.
     await fleet.clock.pass(125_000);
-    assert.equal(fleet.answers.length, asked);
-    assert.equal(new Set(fleet.answers.map((answer) => answer.split(' ')[0])).size, asked);
+    assert.equal(fleet.replies.length, asked);
+    assert.equal(new Set(fleet.replies.map((reply) => reply.split(' ')[0])).size, asked);
     assert.deepEqual(
       executed,
       [...executed].sort((a, b) => a - b),
@@ -427,5 +427,5 @@ test('whatever leaders and peers do: each command is answered once, a write is o
 
 /** Still without an answer, as far as the forwarder knows. */
 function fleetOpen(fleet: Fleet, sent: Sent): boolean {
-  return fleet.answers.every((answer) => !answer.startsWith(`${sent.words} `));
+  return fleet.replies.every((reply) => !reply.startsWith(`${sent.words} `));
 }

@@ -6,10 +6,10 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
 import type { Boot } from '../../src/cluster/topology.js';
-import { BOOT_FILE, raiseBoot } from '../../src/node/identity/data-directory.js';
+import { BOOT_FILE, incrementBootCounter } from '../../src/node/identity/data-directory.js';
 import { readJson } from '../../src/node/identity/json-files.js';
 import { RollbackGuard } from '../../src/node/identity/rollback-guard.js';
-import { bootFileIdIn, RunHistory } from '../../src/node/identity/run-history.js';
+import { RunHistory, readBootFileId } from '../../src/node/identity/run-history.js';
 import { silentLog } from '../../src/runtime/env.js';
 import { seededRandom } from '../../src/runtime/random.js';
 import { nodeFiles } from '../../src/storage/node-files.js';
@@ -29,8 +29,12 @@ async function start(dataDir: string) {
   const files = nodeFiles(dataDir);
   const history = await RunHistory.read(files, env);
   const last = await readJson<Boot>(files, BOOT_FILE);
-  const isCopy = history.isUncleanCopy(last, await bootFileIdIn(dataDir));
-  await history.begin(await raiseBoot(files, last, random), await bootFileIdIn(dataDir), false);
+  const isCopy = history.isUncleanCopy(last, await readBootFileId(dataDir));
+  await history.recordBoot(
+    await incrementBootCounter(files, last, random),
+    await readBootFileId(dataDir),
+    false,
+  );
   const evidence: string[] = [];
   history.onRollback = (text) => void evidence.push(text);
   return { history, isCopy, evidence };
@@ -50,7 +54,7 @@ test('a copy of a running node is recognized; a crash, a rename and a copy after
   await rename(dataDir, `${dataDir}-renamed`);
   const { history, isCopy } = await start(`${dataDir}-renamed`);
   assert.equal(isCopy, false);
-  await history.end();
+  await history.recordCleanShutdown();
   assert.equal((await start(await copy(`${dataDir}-renamed`, 'stopped'))).isCopy, false);
 });
 
@@ -86,7 +90,7 @@ test('a mark that a peer saw after the snapshot reveals the rollback, once', asy
 test("a peer's mark survives a restart", async (t) => {
   const dataDir = await directory(t);
   const { history } = await start(dataDir);
-  history.noteSeen(2, { number: 4, id: 'ab', tick: 9 });
+  history.recordSeen(2, { number: 4, id: 'ab', tick: 9 });
   await history.tick(false);
   assert.deepEqual((await start(dataDir)).history.lastSeen(2), { number: 4, id: 'ab', tick: 9 });
 });
@@ -98,7 +102,7 @@ test('the guard survives restarts until all replicas have caught up, and warns i
   const network = new Network(3);
   const replica = { raft: network.raft(3), leaderNodeId: 0 };
   guard.replicas = { all: [replica] };
-  guard.opened(replica);
+  guard.onReplicaOpened(replica);
   await guard.releaseIfCaughtUp();
   assert.match(guard.warning, /may have been rolled back/);
   network.elect(1);

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { possibleCuts, SampledUses } from '../../src/node/stats/load-split-sampler.js';
-import { bestCut } from '../../src/pm/slots/load-split-key.js';
+import { findSplitCandidates, LoadSplitSampler } from '../../src/node/stats/load-split-sampler.js';
+import { chooseLoadSplitKey } from '../../src/pm/slots/load-split-key.js';
 import { ALL_HASH_SLOTS, ALL_NAMES } from '../../src/slot/model/position.js';
 import { runs } from '../runs.js';
 
@@ -14,18 +14,22 @@ const interval = fc
   .map(([a, b]) => ({ from: Math.min(a, b), to: Math.max(a, b) + 1 }));
 
 /** So many samples of what `ask` does. */
-function sampled(count: number, ask: (uses: SampledUses, at: number) => void, byName = false): SampledUses {
-  const uses = new SampledUses(byName);
+function sampled(
+  count: number,
+  ask: (uses: LoadSplitSampler, at: number) => void,
+  byName = false,
+): LoadSplitSampler {
+  const uses = new LoadSplitSampler(byName);
   // One in seven is sampled.
-  uses.pace(6 * 64);
+  uses.adjustRate(6 * 64);
   for (let at = 0; at < count * 7; at++) ask(uses, at);
   return uses;
 }
 
-function command(uses: SampledUses, ...keys: readonly string[]): void {
-  if (!uses.beginRun()) return;
-  uses.touched(() => keys.map((key) => Buffer.from(key)));
-  uses.ended();
+function command(uses: LoadSplitSampler, ...keys: readonly string[]): void {
+  if (!uses.beginCommand()) return;
+  uses.addKeys(() => keys.map((key) => Buffer.from(key)));
+  uses.endCommand();
 }
 
 test('each use is left of a cut, right of it or across; further right there are more left of it', () => {
@@ -34,7 +38,7 @@ test('each use is left of a cut, right of it or across; further right there are 
       const all = uses.filter(({ from, to }) => from >= own.from && to < own.to);
       const within = all.slice(Math.floor(all.length / 2));
       let before = { left: 0, right: within.length };
-      for (const { at, left, right, across } of possibleCuts(uses, own)) {
+      for (const { at, left, right, across } of findSplitCandidates(uses, own)) {
         assert.ok(own.from < at && at < own.to);
         assert.equal(left + right + across, within.length);
         assert.equal(across, within.filter(({ from, to }) => from < at && at <= to).length);
@@ -49,9 +53,9 @@ test('each use is left of a cut, right of it or across; further right there are 
 test('a cut that is chosen parts few uses, and leaves something to do on both sides', () => {
   fc.assert(
     fc.property(fc.array(use, { minLength: 100, maxLength: 400 }), (all) => {
-      const best = bestCut(possibleCuts(all, ALL_HASH_SLOTS), ALL_HASH_SLOTS);
+      const best = chooseLoadSplitKey(findSplitCandidates(all, ALL_HASH_SLOTS), ALL_HASH_SLOTS);
       const uses = all.slice(Math.floor(all.length / 2));
-      if (best === undefined || 'why' in best) return;
+      if (best === undefined || 'reason' in best) return;
       const at = best.at as number;
       const sides = [uses.filter(({ to }) => to < at), uses.filter(({ from }) => from >= at)];
       assert.ok(uses.length - sides[0]!.length - sides[1]!.length <= uses.length * 0.05);
@@ -63,48 +67,55 @@ test('a cut that is chosen parts few uses, and leaves something to do on both si
 
 test('keys that are used alone can be parted in the middle; those of transactions and scripts can not', () => {
   const alone = sampled(512, (uses, at) => command(uses, `key:${at}`));
-  const best = bestCut(alone.cuts(ALL_HASH_SLOTS), ALL_HASH_SLOTS);
+  const best = chooseLoadSplitKey(alone.splitCandidates(ALL_HASH_SLOTS), ALL_HASH_SLOTS);
   assert.ok(best && 'at' in best && Math.abs((best.at as number) - 8192) < 2000, JSON.stringify(best));
   const transactions = sampled(200, (uses, at) => {
-    uses.begin(3);
+    uses.beginRequest(3);
     for (const key of ['waiting', 'active', `job:${at}`]) command(uses, key);
   });
   const scripts = sampled(200, (uses, at) => {
-    if (!uses.beginRun()) return;
-    for (const key of ['waiting', 'active', `job:${at}`]) uses.touched(() => [Buffer.from(key)]);
-    uses.ended();
+    if (!uses.beginCommand()) return;
+    for (const key of ['waiting', 'active', `job:${at}`]) uses.addKeys(() => [Buffer.from(key)]);
+    uses.endCommand();
   });
   // Whatever else they need, it comes behind the one that all have in common.
   const alike = sampled(200, (uses) => command(uses, 'waiting', 'active'));
   for (const uses of [transactions, scripts, alike])
-    assert.deepEqual(bestCut(uses.cuts(ALL_HASH_SLOTS), ALL_HASH_SLOTS), { why: 'together' });
+    assert.deepEqual(chooseLoadSplitKey(uses.splitCandidates(ALL_HASH_SLOTS), ALL_HASH_SLOTS), {
+      reason: 'together',
+    });
 });
 
 test('queues with a hash tag each can be parted, and a single key can not', () => {
   const queues = sampled(512, (uses, at) => command(uses, `{q${at % 40}}waiting`, `{q${at % 40}}active`));
-  const best = bestCut(queues.cuts(ALL_HASH_SLOTS), ALL_HASH_SLOTS);
+  const best = chooseLoadSplitKey(queues.splitCandidates(ALL_HASH_SLOTS), ALL_HASH_SLOTS);
   assert.ok(best && 'at' in best);
   const single = sampled(512, (uses) => command(uses, 'counter'));
-  assert.deepEqual(bestCut(single.cuts(ALL_HASH_SLOTS), ALL_HASH_SLOTS), { why: 'one-place' });
+  assert.deepEqual(chooseLoadSplitKey(single.splitCandidates(ALL_HASH_SLOTS), ALL_HASH_SLOTS), {
+    reason: 'one-place',
+  });
   assert.equal(
-    bestCut(sampled(20, (uses) => command(uses, 'a')).cuts(ALL_HASH_SLOTS), ALL_HASH_SLOTS),
+    chooseLoadSplitKey(
+      sampled(20, (uses) => command(uses, 'a')).splitCandidates(ALL_HASH_SLOTS),
+      ALL_HASH_SLOTS,
+    ),
     undefined,
   );
 });
 
 test('where keys only grow no cut shares out what comes', () => {
   const uses = sampled(512, (one, at) => command(one, `event:${String(at).padStart(9, '0')}`), true);
-  assert.deepEqual(bestCut(uses.cuts(ALL_NAMES), ALL_NAMES), { why: 'one-place' });
+  assert.deepEqual(chooseLoadSplitKey(uses.splitCandidates(ALL_NAMES), ALL_NAMES), { reason: 'one-place' });
 });
 
 test('a table by range is cut before a name, and what lies outside of the slot is forgotten', () => {
   const name = (at: number): string => `user:${String(at % 1000).padStart(4, '0')}`;
   const uses = sampled(512, (one, at) => command(one, name(at), `${name(at)}:mail`), true);
-  const best = bestCut(uses.cuts(ALL_NAMES), ALL_NAMES);
+  const best = chooseLoadSplitKey(uses.splitCandidates(ALL_NAMES), ALL_NAMES);
   assert.ok(best && 'at' in best && `${best.at}`.startsWith('user:0'), JSON.stringify(best));
   const upper = { from: 'user:0900', to: ALL_NAMES.to };
-  for (const { atKey } of uses.cuts(upper)) assert.ok(Buffer.from(atKey).toString() > 'user:0900');
+  for (const { atKey } of uses.splitCandidates(upper)) assert.ok(Buffer.from(atKey).toString() > 'user:0900');
   const old = sampled(512, (one, at) => command(one, `key:${at}`));
-  const left = old.cuts({ from: 0, to: 100 });
+  const left = old.splitCandidates({ from: 0, to: 100 });
   assert.ok(left.every(({ left: l, right, across }) => l + right + across < 20));
 });

@@ -2,17 +2,17 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { findRow, gate, type Request } from '../../src/commands/core/command-table.js';
+import { lookupCommand, type Request, resolveCommand } from '../../src/commands/core/command-table.js';
 import type { RouteOutcome } from '../../src/node/routing/route.js';
-import { firstCursorIn, scanReply } from '../../src/node/routing/scan-routing.js';
-import { merge, type Plan, planOf } from '../../src/node/routing/scatter-gather.js';
+import { firstCursorIn, toTableScanReply } from '../../src/node/routing/scan-routing.js';
+import { mergeOutcomes, type Plan, planRequest } from '../../src/node/routing/scatter-gather.js';
 import { array, bulk, error, integer, NULL, OK, type Reply } from '../../src/resp/reply.js';
 import { seededRandom } from '../../src/runtime/random.js';
 import { hash14, hashRangeOfSlot, slotOfHash } from '../../src/slot/model/hash-slot.js';
-import type { Slots } from '../../src/slot/model/table-layout.js';
+import type { TableSlots } from '../../src/slot/model/table-layout.js';
 
 const SLOTS = 16;
-const DICE = seededRandom(1);
+const RNG = seededRandom(1);
 
 type Parts = Plan & { kind: 'parts' };
 
@@ -22,7 +22,7 @@ const tableOf = (slots: number) => ({ slots, groups: [] });
 const words = (line: string) => line.split(' ').map((word) => Buffer.from(word));
 
 function plan(line: string, slots = SLOTS): Plan {
-  return planOf(gate(words(line)) as Request, tableOf(slots));
+  return planRequest(resolveCommand(words(line)) as Request, tableOf(slots));
 }
 
 function parts(line: string): Parts {
@@ -36,11 +36,11 @@ function slotOf(key: string): number {
 }
 
 function joined(line: string, outcomes: readonly RouteOutcome[]): RouteOutcome {
-  return merge(findRow([Buffer.from(line.split(' ')[0]!)])!, parts(line), outcomes, DICE);
+  return mergeOutcomes(lookupCommand([Buffer.from(line.split(' ')[0]!)])!, parts(line), outcomes, RNG);
 }
 
 const done = (reply: Reply): RouteOutcome => ({ kind: 'done', replies: [reply] });
-const refused: RouteOutcome = { kind: 'refused', why: 'noLeader' };
+const rejected: RouteOutcome = { kind: 'refused', reason: 'noLeader' };
 const unknown: RouteOutcome = { kind: 'unknown' };
 
 test('keys of one slot go as they are; others only where the policy cuts', () => {
@@ -103,11 +103,11 @@ test('counts add up', () => {
   );
   const everywhere = parts('dbsize');
   assert.equal(everywhere.parts.length, SLOTS);
-  const counted = merge(
-    findRow([Buffer.from('dbsize')])!,
+  const counted = mergeOutcomes(
+    lookupCommand([Buffer.from('dbsize')])!,
     everywhere,
     everywhere.parts.map(() => done(integer(3))),
-    DICE,
+    RNG,
   );
   assert.deepEqual(counted, done(integer(3 * SLOTS)));
 });
@@ -119,14 +119,15 @@ test('KEYS asks every slot and puts all together', () => {
     Array.from({ length: SLOTS }, (_, slot) => slot),
   );
   const found = everywhere.parts.map(({ slot }) => done(array(slot % 2 === 0 ? [bulk(`${slot}`)] : [])));
-  const whole = merge(findRow([Buffer.from('keys')])!, everywhere, found, DICE);
+  const whole = mergeOutcomes(lookupCommand([Buffer.from('keys')])!, everywhere, found, RNG);
   assert.deepEqual(whole, done(array([0, 2, 4, 6, 8, 10, 12, 14].map((slot) => bulk(`${slot}`)))));
 });
 
 test('RANDOMKEY tells the key of any slot that has one', () => {
   const everywhere = parts('randomkey');
-  const row = findRow([Buffer.from('randomkey')])!;
-  const tell = (found: readonly Reply[]): RouteOutcome => merge(row, everywhere, found.map(done), DICE);
+  const row = lookupCommand([Buffer.from('randomkey')])!;
+  const tell = (found: readonly Reply[]): RouteOutcome =>
+    mergeOutcomes(row, everywhere, found.map(done), RNG);
   assert.deepEqual(tell(everywhere.parts.map(() => NULL)), done(NULL));
   const some = everywhere.parts.map(({ slot }) => (slot % 4 === 3 ? bulk(`${slot}`) : NULL));
   const told = new Set(Array.from({ length: 100 }, () => JSON.stringify(tell(some))));
@@ -135,16 +136,16 @@ test('RANDOMKEY tells the key of any slot that has one', () => {
 
 test('a write is called undone only if no part can have happened', () => {
   const line = 'del a b c';
-  assert.deepEqual(joined(line, [refused, refused, refused]), refused);
-  assert.deepEqual(joined(line, [refused, done(integer(1)), refused]), unknown);
-  assert.deepEqual(joined(line, [refused, unknown, refused]), unknown);
+  assert.deepEqual(joined(line, [rejected, rejected, rejected]), rejected);
+  assert.deepEqual(joined(line, [rejected, done(integer(1)), rejected]), unknown);
+  assert.deepEqual(joined(line, [rejected, unknown, rejected]), unknown);
   const mistake = done(error('ERR no'));
   assert.deepEqual(joined(line, [mistake, mistake, mistake]), mistake);
   assert.deepEqual(joined(line, [mistake, done(integer(1)), done(integer(0))]), unknown);
 });
 
 test('a read that cannot be had in one part is refused whole', () => {
-  assert.deepEqual(joined('mget a b c', [done(array([OK])), refused, done(array([OK]))]), refused);
+  assert.deepEqual(joined('mget a b c', [done(array([OK])), rejected, done(array([OK]))]), rejected);
 });
 
 test('SCAN goes to the slot that its cursor is in, and from the end of one slot to the next', () => {
@@ -156,24 +157,24 @@ test('SCAN goes to the slot that its cursor is in, and from the end of one slot 
     assert.deepEqual(plan(`scan ${next}`), { kind: 'scan', slot: slot + 1 });
     assert.deepEqual(plan(`scan ${next - 1}`), { kind: 'scan', slot });
     assert.equal(next - 1, hashRangeOfSlot(slot + 1, SLOTS).first * 4294967296);
-    const ended = scanReply(array([bulk('0'), keys]), slot, table, words('scan 0'));
+    const ended = toTableScanReply(array([bulk('0'), keys]), slot, table, words('scan 0'));
     assert.deepEqual(ended, array([bulk(String(next)), keys]));
   }
   assert.equal(plan('scan 18446744073709551615').kind, 'scan');
   const last = array([bulk('0'), keys]);
-  assert.deepEqual(scanReply(last, SLOTS - 1, table, words('scan 0')), last);
+  assert.deepEqual(toTableScanReply(last, SLOTS - 1, table, words('scan 0')), last);
   const going = array([bulk('77'), keys]);
-  assert.deepEqual(scanReply(going, 3, table, words('scan 0')), going);
+  assert.deepEqual(toTableScanReply(going, 3, table, words('scan 0')), going);
 });
 
 /** Slots by their number: from "m", from the beginning, from "f". */
-const BY_RANGE: Slots = {
+const BY_RANGE: TableSlots = {
   ...{ by: 'range', slots: 3, starts: ['m', '', 'f'] },
   groups: [7, 8, 9].map((groupId) => ({ groupId, birthNodeIds: [1] })),
 };
 
 test('in a table by range a key goes to the slot that has its name, and a pattern to slots that may have such names', () => {
-  const planned = (line: string): Plan => planOf(gate(words(line)) as Request, BY_RANGE);
+  const planned = (line: string): Plan => planRequest(resolveCommand(words(line)) as Request, BY_RANGE);
   const slotOf = (line: string): unknown => (planned(line) as { slot: number }).slot;
   assert.deepEqual(
     ['a', 'ezzz', 'f', 'lzz', 'm', '~'].map((key) => slotOf(`get ${key}`)),
@@ -190,7 +191,7 @@ test('in a table by range a key goes to the slot that has its name, and a patter
   const next = firstCursorIn(BY_RANGE, 2);
   assert.equal(slotOf(`scan ${next}`), 2);
   const ended = (slot: number, line: string): unknown => {
-    const reply = scanReply(array([bulk('0'), array([])]), slot, BY_RANGE, words(line));
+    const reply = toTableScanReply(array([bulk('0'), array([])]), slot, BY_RANGE, words(line));
     return reply.kind === 'array' && reply.items[0];
   };
   assert.deepEqual(ended(1, 'scan 0'), bulk(String(next)));

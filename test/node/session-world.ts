@@ -6,21 +6,21 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import type { NodeInfo, TableInfo, UserChange, UserInfo } from '../../src/cluster/topology.js';
 import type { Args } from '../../src/commands/core/command-spec.js';
-import { nodeView } from '../../src/node/admin/node-services.js';
-import { Access } from '../../src/node/clients/auth/password-verifier.js';
+import { createNodeServices } from '../../src/node/admin/node-services.js';
+import { PasswordVerifier } from '../../src/node/clients/auth/password-verifier.js';
 import { Users } from '../../src/node/clients/auth/users.js';
-import { activeGates } from '../../src/node/clients/request-checks.js';
-import { SharedScripts } from '../../src/node/clients/script-manager.js';
-import { ClientSession, type Port, type SessionHost } from '../../src/node/clients/session.js';
-import { Channels } from '../../src/node/pubsub/pubsub.js';
+import { computeActiveChecks } from '../../src/node/clients/request-checks.js';
+import { ScriptManager } from '../../src/node/clients/script-manager.js';
+import { ClientSession, type Port, type SessionDeps } from '../../src/node/clients/session.js';
+import { PubSub } from '../../src/node/pubsub/pubsub.js';
 import type { TableCommand } from '../../src/node/routing/dist-txn.js';
 import type { Payload } from '../../src/node/routing/payload.js';
 import { SessionQueue } from '../../src/node/routing/session-queue.js';
-import type { ProcessFigures } from '../../src/node/stats/process-stats.js';
+import type { ProcessStats } from '../../src/node/stats/process-stats.js';
 import { TopologyView } from '../../src/node/topology/topology-view.js';
 import { Connection } from '../../src/resp/connection.js';
 import { FairScheduler } from '../../src/resp/fair-scheduler.js';
-import type { Answer } from '../../src/resp/handler.js';
+import type { ReplyCallback } from '../../src/resp/handler.js';
 import { DEFAULT_CONNECTION_LIMITS } from '../../src/resp/limits.js';
 import { stateMachine } from '../../src/scripting/state-machine.js';
 import { hash14, slotOfHash } from '../../src/slot/model/hash-slot.js';
@@ -39,7 +39,7 @@ const NODES: readonly NodeInfo[] = [1, 2, 3].map((nodeId) => ({
   zone: '',
 }));
 
-const NO_FIGURES: ProcessFigures = {
+const NO_STATS: ProcessStats = {
   pid: 1,
   wallMs: () => 0,
   ports: { plain: 9221, cluster: 9321 },
@@ -50,7 +50,7 @@ const NO_FIGURES: ProcessFigures = {
   memoryBytes: () => 0,
   memoryLimits: () => ({ systemBytes: 0, peakBytes: 0, startBytes: 0 }),
   heap: () => ({ allocatedBytes: 0, activeBytes: 0 }),
-  loop: () => ({ turns: 0, busyMs: 0 }),
+  loop: () => ({ iterations: 0, busyMs: 0 }),
   system: 'none',
   cpu: () => ({ user: 0, system: 0 }),
   machineIdleMs: () => 0,
@@ -79,8 +79,13 @@ export function table(tableId: number, name: string, slots: number, passwordHash
 /** One node that leads every group unless told otherwise, its data in fake slots. */
 export class SessionWorld {
   readonly fleet = new Fleet();
-  readonly access = new Access();
-  readonly view = nodeView(() => undefined, { enableDebugCommand: 'local' }, NO_FIGURES, this.fleet.env);
+  readonly access = new PasswordVerifier();
+  readonly view = createNodeServices(
+    () => undefined,
+    { enableDebugCommand: 'local' },
+    NO_STATS,
+    this.fleet.env,
+  );
   readonly commandStats = this.view.commandStats;
   readonly users = new Users({
     router: this.fleet.router,
@@ -90,24 +95,20 @@ export class SessionWorld {
   });
   readonly slots = new Map<number, FakeSlot>();
   topology = TopologyView.empty;
-  readonly host: SessionHost;
+  readonly host: SessionDeps;
   private nextId = 0;
 
   constructor(...tables: TableInfo[]) {
-    const { fleet, access } = this;
+    const { fleet, access: passwordVerifier } = this;
     Object.defineProperty(this.view, 'nodeId', { value: SELF });
     fleet.onLocal = (call) => this.serve(call);
     fleet.tableById = (tableId) => this.topology.tableById(tableId);
     this.host = {
       router: fleet.router,
       leaders: fleet.leaders,
-      access,
-      scripts: new SharedScripts(() => new SessionQueue(fleet.router, 'life:scripts')),
-      channels: new Channels(
-        fleet.env,
-        { send: () => false },
-        { nodeId: SELF, topology: () => this.topology },
-      ),
+      passwordVerifier,
+      scripts: new ScriptManager(() => new SessionQueue(fleet.router, 'life:scripts')),
+      pubsub: new PubSub(fleet.env, { send: () => false }, { nodeId: SELF, topology: () => this.topology }),
       databases: {
         count: 16,
         open: (number) => this.openDatabase(number),
@@ -166,7 +167,7 @@ export class SessionWorld {
   connect(
     port: Port = 'plain',
     host = this.host,
-    turns = new FairScheduler((run) => void setImmediate(run)),
+    scheduler = new FairScheduler((run) => void setImmediate(run)),
   ): Client {
     const stream = new FakeStream();
     const id = ++this.nextId;
@@ -175,7 +176,7 @@ export class SessionWorld {
       remoteAddress: `127.0.0.1:${50_000 + id}`,
       localAddress: '127.0.0.1:9221',
       limits: DEFAULT_CONNECTION_LIMITS,
-      turns,
+      scheduler,
     };
     let session!: ClientSession;
     const connection = new Connection(stream, options, (one) => {
@@ -201,12 +202,12 @@ export class SessionWorld {
       this.slots.set(groupId, slot);
     }
     const own = slot;
-    const machine = this.view.costs.around(stateMachine, {
+    const machine = this.view.costs.instrument(stateMachine, {
       tableId: Math.floor((groupId - 1) / GROUPS_OF_TABLE),
       isLeader: () => true,
     });
     // Its home stands for all slots: what a unit does over several is the cluster's own test.
-    const replies = commandsOf(request.group).map(({ argv, user }) => {
+    const replies = commandsOf(request.body).map(({ argv, user }) => {
       const context = { ...own.context(), user };
       if (request.kind === 'read') return machine.read(own.begin(), argv, context);
       const txn = own.begin();
@@ -226,9 +227,13 @@ function commandsOf(asked: Payload): readonly Omit<TableCommand, 'tableId'>[] {
 
 /** Whatever has happened since its last request: no gate is missing that should stand in its way. */
 class WatchedSession extends ClientSession {
-  override execute(argv: Args, answer: Answer): 'go' | 'hold' {
-    assert.equal(activeGates(this) & ~this.activeGateSet, 0, `a gate is missing before ${argv.join(' ')}`);
-    return super.execute(argv, answer);
+  override execute(argv: Args, reply: ReplyCallback): 'go' | 'hold' {
+    assert.equal(
+      computeActiveChecks(this) & ~this.activeChecks,
+      0,
+      `a gate is missing before ${argv.join(' ')}`,
+    );
+    return super.execute(argv, reply);
   }
 }
 

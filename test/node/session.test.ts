@@ -8,7 +8,7 @@ import { type Client, SessionWorld, slotOf, table } from './session-world.js';
 
 test('pipelined commands on one slot and on many are answered in order', async () => {
   const client = new SessionWorld(table(0, 'default', 16)).connect();
-  const answer = await client.send(
+  const reply = await client.send(
     'SET a 1',
     'GET a',
     'MSET b 2 c 3',
@@ -17,7 +17,7 @@ test('pipelined commands on one slot and on many are answered in order', async (
     'DBSIZE',
     'PING',
   );
-  assert.equal(answer, '+OK|$1|1|+OK|*4|$1|3|$1|1|$-1|$1|2|:2|:1|+PONG');
+  assert.equal(reply, '+OK|$1|1|+OK|*4|$1|3|$1|1|$-1|$1|2|:2|:1|+PONG');
 });
 
 test('HELLO rules its own reply and what is pipelined behind it, and not what stands before', async () => {
@@ -124,14 +124,14 @@ test('KEYS finds every key, however many, and what is sent behind it is done aft
 test('KEYS that come together are answered together, each with what its own client wrote before', async () => {
   const world = new SessionWorld(table(0, 'default', 3));
   const clients = Array.from({ length: 6 }, () => world.connect());
-  const answers = await Promise.all(
+  const replies = await Promise.all(
     clients.map((client, at) =>
       client.send(`SET own:${at} v`, at % 3 === 0 ? `KEYS own:${at}` : 'KEYS own:*'),
     ),
   );
-  answers.forEach((answer, at) => {
-    const found = answer.split('|').filter((word) => word.startsWith('own:'));
-    assert.ok(found.includes(`own:${at}`), answer);
+  replies.forEach((reply, at) => {
+    const found = reply.split('|').filter((word) => word.startsWith('own:'));
+    assert.ok(found.includes(`own:${at}`), reply);
     if (at % 3 === 0) assert.equal(found.length, 1);
   });
 });
@@ -166,20 +166,20 @@ test('refusals and unknown outcomes, in words that a client can act on', async (
   const [{ groupId } = assert.fail()] = own.groups;
   world.fleet.leads(2, 2, groupId);
   const client = world.connect();
-  const answered = async (line: string, settle: (world: SessionWorld) => void): Promise<string> => {
+  const replied = async (line: string, settle: (world: SessionWorld) => void): Promise<string> => {
     const before = world.fleet.sent.length;
     const pending = client.send(line);
     while (world.fleet.sent.length === before) await turn();
     settle(world);
     return pending;
   };
-  const refusing = (why: 'busy' | 'tooLarge' | 'diskFull' | 'timeout') => (one: SessionWorld) =>
-    one.fleet.refused(one.fleet.sent.at(-1)!, why);
-  assert.match(await answered('SET a 1', refusing('busy')), /^-TRYAGAIN /);
-  assert.match(await answered('SET a 1', refusing('timeout')), /^-TRYAGAIN .* not executed/);
-  assert.match(await answered('SET a 1', refusing('tooLarge')), /^-ERR .*proposal-bytes-max/);
-  assert.match(await answered('SET a 1', refusing('diskFull')), /^-MISCONF the disk is nearly full/);
-  assert.match(await answered('SET a 1', (one) => one.fleet.down(2)), /^-UNCERTAIN /);
+  const rejecting = (reason: 'busy' | 'tooLarge' | 'diskFull' | 'timeout') => (one: SessionWorld) =>
+    one.fleet.rejected(one.fleet.sent.at(-1)!, reason);
+  assert.match(await replied('SET a 1', rejecting('busy')), /^-TRYAGAIN /);
+  assert.match(await replied('SET a 1', rejecting('timeout')), /^-TRYAGAIN .* not executed/);
+  assert.match(await replied('SET a 1', rejecting('tooLarge')), /^-ERR .*proposal-bytes-max/);
+  assert.match(await replied('SET a 1', rejecting('diskFull')), /^-MISCONF the disk is nearly full/);
+  assert.match(await replied('SET a 1', (one) => one.fleet.down(2)), /^-UNCERTAIN /);
   const waiting = client.send('GET a');
   await world.fleet.clock.pass(2500);
   assert.match(await waiting, /^-CLUSTERDOWN /);

@@ -1,15 +1,15 @@
 /** A node that gets little of the processor says so, and is waited for. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { slownessBy } from '../../src/node/cpu-contention.js';
+import { createCpuContentionMeter } from '../../src/node/cpu-contention.js';
 import { HeartbeatContent } from '../../src/node/peers/heartbeat-content.js';
 import type { Replicas } from '../../src/node/replicas/replicas.js';
 import { decodeHeartbeat } from '../../src/rpc/codec/heartbeat-codec.js';
 
 test('work takes as many times longer as others have the processor, and never less than itself', () => {
   let [busyMs, cpuMs] = [0, 0];
-  const slowness = slownessBy({
-    loop: () => ({ turns: 0, busyMs }),
+  const slowness = createCpuContentionMeter({
+    loop: () => ({ iterations: 0, busyMs }),
     cpu: () => ({ user: cpuMs * 900, system: cpuMs * 100 }),
   });
   const after = (busy: number, cpu: number): number => {
@@ -25,10 +25,10 @@ test('work takes as many times longer as others have the processor, and never le
 });
 
 test('a command that keeps a starved node silent is announced for as long as it will take there', () => {
-  const replicas = { all: [], diskPressure: { own: 0 } } as unknown as Replicas;
+  const replicas = { all: [], diskPressure: { localSpace: 0 } } as unknown as Replicas;
   const busyOf = (workMs: number, slowness: number): number =>
     decodeHeartbeat(
-      new HeartbeatContent({ monotonicMs: () => 0 }, replicas, () => slowness).next(false, workMs),
+      new HeartbeatContent({ monotonicMs: () => 0 }, replicas, () => slowness).encodeNext(false, workMs),
     )!.busyMs;
   assert.equal(busyOf(1000, 1), 1000);
   assert.equal(busyOf(1000, 6), 6000);

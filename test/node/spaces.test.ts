@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DiskPressure } from '../../src/node/replicas/disk-pressure.js';
 import type { Entry, Message } from '../../src/raft/message.js';
-import { AMPLE, LOW, RESERVED, type Space, STARVED } from '../../src/storage/disk-space.js';
+import { DISK_CRITICAL, DISK_FULL, DISK_LOW, DISK_OK, type DiskState } from '../../src/storage/disk-space.js';
 
 const CONFIGURATION = {
   voters: [1, 2, 3],
@@ -18,51 +18,54 @@ const group = (...lines: string[]) => ({
 });
 
 /** On node 1, with the others' disks as given. */
-function diskPressure(own: Space, second: Space, third: Space): DiskPressure {
+function diskPressure(own: DiskState, second: DiskState, third: DiskState): DiskPressure {
   const made = new DiskPressure();
   made.nodeId = 1;
-  made.own = own;
-  made.heard(2, second);
-  made.heard(3, third);
+  made.localSpace = own;
+  made.onPeerReport(2, second);
+  made.onPeerReport(3, third);
   return made;
 }
 
-function refused(of: DiskPressure): string[] {
+function rejected(of: DiskPressure): string[] {
   const lines = ['SET a 1', 'HSET h f 1', 'INCR n', 'DEL a', 'UNLINK a', 'EXPIRE a 1', 'LPOP l', 'FLUSHALL'];
-  return lines.filter((line) => of.refuses({ status: { configuration: CONFIGURATION } }, group(line)));
+  return lines.filter((line) => of.rejects({ status: { configuration: CONFIGURATION } }, group(line)));
 }
 
 test('one low disk of three, whosever it is, is no reason to refuse anything', () => {
-  assert.deepEqual(refused(diskPressure(AMPLE, AMPLE, AMPLE)), []);
-  assert.deepEqual(refused(diskPressure(LOW, AMPLE, AMPLE)), []);
-  assert.deepEqual(refused(diskPressure(AMPLE, STARVED, AMPLE)), []);
+  assert.deepEqual(rejected(diskPressure(DISK_OK, DISK_OK, DISK_OK)), []);
+  assert.deepEqual(rejected(diskPressure(DISK_LOW, DISK_OK, DISK_OK)), []);
+  assert.deepEqual(rejected(diskPressure(DISK_OK, DISK_FULL, DISK_OK)), []);
 });
 
 test('with a majority low what takes room is refused, and what frees some is not', () => {
   for (const low of [
-    diskPressure(LOW, LOW, AMPLE),
-    diskPressure(AMPLE, LOW, RESERVED),
-    diskPressure(LOW, LOW, LOW),
+    diskPressure(DISK_LOW, DISK_LOW, DISK_OK),
+    diskPressure(DISK_OK, DISK_LOW, DISK_CRITICAL),
+    diskPressure(DISK_LOW, DISK_LOW, DISK_LOW),
   ]) {
-    assert.deepEqual(refused(low), ['SET a 1', 'HSET h f 1', 'INCR n']);
+    assert.deepEqual(rejected(low), ['SET a 1', 'HSET h f 1', 'INCR n']);
   }
-  const low = diskPressure(LOW, LOW, AMPLE);
-  assert.equal(low.refuses({ status: { configuration: CONFIGURATION } }, group('DEL a', 'SET b 1')), true);
-  assert.equal(low.refuses({ status: { configuration: CONFIGURATION } }, group('DEL a', 'GET b')), false);
+  const low = diskPressure(DISK_LOW, DISK_LOW, DISK_OK);
+  assert.equal(low.rejects({ status: { configuration: CONFIGURATION } }, group('DEL a', 'SET b 1')), true);
+  assert.equal(low.rejects({ status: { configuration: CONFIGURATION } }, group('DEL a', 'GET b')), false);
 });
 
 test('in the reserve, the own or that of a majority, no write is taken', () => {
-  for (const full of [diskPressure(RESERVED, AMPLE, AMPLE), diskPressure(AMPLE, RESERVED, STARVED)])
-    assert.equal(refused(full).length, 8);
+  for (const full of [
+    diskPressure(DISK_CRITICAL, DISK_OK, DISK_OK),
+    diskPressure(DISK_OK, DISK_CRITICAL, DISK_FULL),
+  ])
+    assert.equal(rejected(full).length, 8);
 });
 
 test('a peer that is gone, or has room again, counts as one with room', () => {
-  const of = diskPressure(AMPLE, LOW, LOW);
-  of.forget(2);
-  assert.deepEqual(refused(of), []);
-  of.heard(2, LOW);
-  of.heard(3, AMPLE);
-  assert.deepEqual(refused(of), []);
+  const of = diskPressure(DISK_OK, DISK_LOW, DISK_LOW);
+  of.removePeer(2);
+  assert.deepEqual(rejected(of), []);
+  of.onPeerReport(2, DISK_LOW);
+  of.onPeerReport(3, DISK_OK);
+  assert.deepEqual(rejected(of), []);
 });
 
 const entry = (kind: Entry['kind'], bytes: number): Entry => ({
@@ -82,35 +85,38 @@ const appendOf = (to: number, ...entries: Entry[]): Message => ({
   entries,
 });
 const others: readonly Message[] = [
-  { kind: 'heartbeat', from: 3, to: 1, term: 1, commit: 4, readRound: 0, sentAtMs: 0, sleep: false },
+  { kind: 'heartbeat', from: 3, to: 1, term: 1, commit: 4, readRound: 0, sentAtMs: 0, quiesce: false },
   { kind: 'vote', from: 3, to: 1, term: 2, lastIndex: 4, lastTerm: 1, transfer: false },
 ];
 
 test('a follower in its reserve takes no entries of clients, and whatever a group needs to have a leader', () => {
-  const of = diskPressure(RESERVED, AMPLE, AMPLE);
-  assert.equal(of.takes(appendOf(1, entry('command', 500)), 'follower'), false);
-  assert.equal(of.takes(appendOf(1, entry('empty', 0), entry('command', 500)), 'follower'), false);
-  assert.equal(of.takes(appendOf(1), 'follower'), true);
-  assert.equal(of.takes(appendOf(1, entry('empty', 0)), 'follower'), true);
-  assert.equal(of.takes(appendOf(1, entry('configuration', 200)), 'follower'), true);
-  assert.equal(of.takes(appendOf(1, entry('command', 20)), 'follower'), true, 'a clock entry');
-  for (const message of others) assert.equal(of.takes(message, 'follower'), true);
-  assert.equal(diskPressure(LOW, AMPLE, AMPLE).takes(appendOf(1, entry('command', 500)), 'follower'), true);
+  const of = diskPressure(DISK_CRITICAL, DISK_OK, DISK_OK);
+  assert.equal(of.acceptsMessage(appendOf(1, entry('command', 500)), 'follower'), false);
+  assert.equal(of.acceptsMessage(appendOf(1, entry('empty', 0), entry('command', 500)), 'follower'), false);
+  assert.equal(of.acceptsMessage(appendOf(1), 'follower'), true);
+  assert.equal(of.acceptsMessage(appendOf(1, entry('empty', 0)), 'follower'), true);
+  assert.equal(of.acceptsMessage(appendOf(1, entry('configuration', 200)), 'follower'), true);
+  assert.equal(of.acceptsMessage(appendOf(1, entry('command', 20)), 'follower'), true, 'a clock entry');
+  for (const message of others) assert.equal(of.acceptsMessage(message, 'follower'), true);
+  assert.equal(
+    diskPressure(DISK_LOW, DISK_OK, DISK_OK).acceptsMessage(appendOf(1, entry('command', 500)), 'follower'),
+    true,
+  );
 });
 
 test('a starved follower hears only what waits for no disk; a leader hears all', () => {
-  const of = diskPressure(STARVED, AMPLE, AMPLE);
+  const of = diskPressure(DISK_FULL, DISK_OK, DISK_OK);
   assert.deepEqual(
-    [...others, appendOf(1)].map((message) => of.takes(message, 'follower')),
+    [...others, appendOf(1)].map((message) => of.acceptsMessage(message, 'follower')),
     [true, false, false],
   );
-  for (const message of others) assert.equal(of.takes(message, 'leader'), true);
+  for (const message of others) assert.equal(of.acceptsMessage(message, 'leader'), true);
 });
 
 test('a leader sends no entries to whom has no room for them', () => {
-  const of = diskPressure(AMPLE, RESERVED, LOW);
-  assert.equal(of.holdsBack(appendOf(2, entry('command', 500))), true);
-  assert.equal(of.holdsBack(appendOf(2, entry('empty', 0))), false);
-  assert.equal(of.holdsBack(appendOf(3, entry('command', 500))), false);
-  assert.equal(of.holdsBack(others[0]!), false);
+  const of = diskPressure(DISK_OK, DISK_CRITICAL, DISK_LOW);
+  assert.equal(of.shouldWithhold(appendOf(2, entry('command', 500))), true);
+  assert.equal(of.shouldWithhold(appendOf(2, entry('empty', 0))), false);
+  assert.equal(of.shouldWithhold(appendOf(3, entry('command', 500))), false);
+  assert.equal(of.shouldWithhold(others[0]!), false);
 });

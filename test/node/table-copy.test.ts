@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
-import { temporaryFolder } from '../pm/real.js';
+import { temporaryDirectory } from '../pm/real.js';
 import { SessionWorld, table } from './session-world.js';
 
 test('a large value passes through the data folder: there may be no other that can be written to', async (context) => {
   const world = new SessionWorld(table(0, 'default', 1));
-  const folder = await temporaryFolder(context);
-  Object.defineProperty(world.view, 'dataDir', { value: folder });
+  const directory = await temporaryDirectory(context);
+  Object.defineProperty(world.view, 'dataDir', { value: directory });
   const { TMPDIR } = process.env;
   process.env.TMPDIR = '/nonexistent';
   context.after(() => {

@@ -3,15 +3,15 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TABLE_CHANGES_LEVEL } from '../../src/cluster/features.js';
 import type { TableInfo, Topology } from '../../src/cluster/topology.js';
-import { changeBetween, withChange } from '../../src/cluster/topology-change.js';
-import { TOPOLOGY_CHANGES_FOLDER, TOPOLOGY_FILE } from '../../src/node/identity/data-directory.js';
+import { applyTopologyChange, diffTopology } from '../../src/cluster/topology-change.js';
+import { TOPOLOGY_CHANGES_DIRECTORY, TOPOLOGY_FILE } from '../../src/node/identity/data-directory.js';
 import { readJson, writeJson } from '../../src/node/identity/json-files.js';
 import { readTopology, TopologyFile } from '../../src/node/topology/topology-file.js';
 import { TopologyView } from '../../src/node/topology/topology-view.js';
 import { placementService, type SessionResponse } from '../../src/rpc/placement/placement-wire.js';
 import { decodeTopologyChange, encodeTopologyChange } from '../../src/rpc/placement/topology-change-wire.js';
 import { seededRandom } from '../../src/runtime/random.js';
-import { withNewSlot } from '../../src/slot/model/table-layout.js';
+import { tableAfterSplit } from '../../src/slot/model/table-layout.js';
 import { isDiskFull } from '../../src/storage/disk-full.js';
 import { SimFiles } from '../sim/sim-files.js';
 import { TopologyHistory } from './topology-history.js';
@@ -21,7 +21,7 @@ const { responseSerialize, responseDeserialize } = placementService().Session!;
 const SLOTS = 300;
 
 function messageOf(before: Topology, after: Topology): Buffer {
-  return responseSerialize({ change: encodeTopologyChange(changeBetween(before, after)) });
+  return responseSerialize({ change: encodeTopologyChange(diffTopology(before, after)) });
 }
 
 test('changes on the wire lead to the same topology; nodes of the release before get what they can read', () => {
@@ -31,7 +31,7 @@ test('changes on the wire lead to the same topology; nodes of the release before
     for (let count = 0; count < 200; count++) {
       const { change } = responseDeserialize(messageOf(history.topology, history.next())) as SessionResponse;
       if (level < TABLE_CHANGES_LEVEL) assert.deepEqual(change!.tableChanges, []);
-      heard = withChange(heard, decodeTopologyChange(change!));
+      heard = applyTopologyChange(heard, decodeTopologyChange(change!));
       assert.deepEqual(heard, history.topology);
     }
   }
@@ -52,19 +52,19 @@ test('starts of a table by range cross the wire as the bytes that they are', () 
   const { topology } = new TopologyHistory(1, 1);
   const table: TableInfo = { ...topology.tables[0]!, by: 'range' };
   const members = [{ nodeId: 1, incarnation: 0 }];
-  const split = withNewSlot(table, { groupId: 1, at: '\x00\xff', sisterId: 2 }, members);
+  const split = tableAfterSplit(table, { groupId: 1, at: '\x00\xff', sisterId: 2 }, members);
   const before = { ...topology, tables: [table] };
   const after = { ...topology, epoch: 2, tables: [split] };
   const { change } = responseDeserialize(messageOf(before, after)) as SessionResponse;
-  assert.deepEqual(withChange(before, decodeTopologyChange(change!)), after);
+  assert.deepEqual(applyTopologyChange(before, decodeTopologyChange(change!)), after);
 });
 
 test('a view that follows another answers as a new one does, and so do all before it', () => {
   const history = new TopologyHistory(2, 6);
   const views = [new TopologyView(history.topology)];
-  const answers = (view: TopologyView) => ({
-    places: Array.from({ length: history.lastGroupId + 2 }, (_, groupId) => view.place(groupId)),
-    on: new Set(view.placesOn(2).map(({ group }) => group.groupId)),
+  const replies = (view: TopologyView) => ({
+    places: Array.from({ length: history.lastGroupId + 2 }, (_, groupId) => view.locate(groupId)),
+    on: new Set(view.groupsOnNode(2).map(({ group }) => group.groupId)),
     survivors: new Map(view.survivors()),
     layout: view.layout,
   });
@@ -72,14 +72,14 @@ test('a view that follows another answers as a new one does, and so do all befor
     // As a node does that has heard from a slot before it hears from PM.
     const before = count % 7 === 0 ? views.at(-2) : views.at(-1);
     const view = new TopologyView(history.next(), before);
-    assert.deepEqual(answers(view), answers(new TopologyView(view.topology)));
+    assert.deepEqual(replies(view), replies(new TopologyView(view.topology)));
     views.push(view);
   }
-  for (const view of views) assert.deepEqual(answers(view), answers(new TopologyView(view.topology)));
+  for (const view of views) assert.deepEqual(replies(view), replies(new TopologyView(view.topology)));
 });
 
 test('a power cut at any moment leaves the topology that was saved last, or the one being saved', async () => {
-  const dice = seededRandom(3, 1);
+  const rng = seededRandom(3, 1);
   const history = new TopologyHistory(3, SLOTS);
   let files = new SimFiles();
   let changeFiles = 0;
@@ -98,11 +98,11 @@ test('a power cut at any moment leaves the topology that was saved last, or the 
         }
       });
     });
-    files.crash(dice, 'torn');
+    files.crash(rng, 'torn');
     files = files.incarnation();
     const found = await readTopology(files);
     assert.deepEqual(found, found?.epoch === saved.epoch ? saved : history.topology);
-    changeFiles += (await files.list(TOPOLOGY_CHANGES_FOLDER)).length;
+    changeFiles += (await files.list(TOPOLOGY_CHANGES_DIRECTORY)).length;
   }
   assert.ok(changeFiles > 0);
 });
@@ -110,7 +110,7 @@ test('a power cut at any moment leaves the topology that was saved last, or the 
 async function savedWithChanges(files: SimFiles, history: TopologyHistory): Promise<TopologyFile> {
   const file = new TopologyFile(files);
   for (let count = 0; count < 3; count++) await file.save(history.next(['move']));
-  assert.equal((await files.list(TOPOLOGY_CHANGES_FOLDER)).length, 2);
+  assert.equal((await files.list(TOPOLOGY_CHANGES_DIRECTORY)).length, 2);
   return file;
 }
 
@@ -118,7 +118,7 @@ test('a node that stops leaves all in topology.json, and what an earlier version
   const [files, history] = [new SimFiles(), new TopologyHistory(4, SLOTS)];
   await (await savedWithChanges(files, history)).close();
   assert.deepEqual(await readJson(files, TOPOLOGY_FILE), history.topology);
-  assert.deepEqual(await files.list(TOPOLOGY_CHANGES_FOLDER), []);
+  assert.deepEqual(await files.list(TOPOLOGY_CHANGES_DIRECTORY), []);
   await savedWithChanges(files, history);
   await writeJson(files, TOPOLOGY_FILE, history.next());
   assert.deepEqual(await readTopology(files), history.topology);
@@ -134,7 +134,7 @@ test('on a full disk a change waits and a stop succeeds; a damaged change is ref
   files.capacityBytes = 2 ** 30;
   await file.save(history.topology);
   assert.deepEqual(await readTopology(files), history.topology);
-  files.corrupt(`${TOPOLOGY_CHANGES_FOLDER}/${epoch}.json`, () => Buffer.from('{}'));
+  files.corrupt(`${TOPOLOGY_CHANGES_DIRECTORY}/${epoch}.json`, () => Buffer.from('{}'));
   await assert.rejects(readTopology(files), new RegExp(`topology-changes/${epoch}.json is damaged`));
 });
 

@@ -2,7 +2,12 @@
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import type { GroupInfo, TableInfo, Topology } from '../../src/cluster/topology.js';
 import { type Random, seededRandom } from '../../src/runtime/random.js';
-import { hashRangeOf, slotAfter, withNewSlot, withoutSource } from '../../src/slot/model/table-layout.js';
+import {
+  hashRangeOf,
+  slotAfter,
+  tableAfterMerge,
+  tableAfterSplit,
+} from '../../src/slot/model/table-layout.js';
 
 export const NODES = 5;
 export type Happening = 'move' | 'recover' | 'split' | 'merge' | 'create' | 'drop';
@@ -11,36 +16,36 @@ export const HAPPENINGS: readonly Happening[] = ['move', 'recover', 'split', 'me
 export class TopologyHistory {
   topology: Topology;
   lastGroupId = 0;
-  private readonly dice: Random;
+  private readonly rng: Random;
 
   constructor(seed: number, slots: number, featureLevel = FEATURE_LEVEL) {
-    this.dice = seededRandom(seed, 0x7090);
+    this.rng = seededRandom(seed, 0x7090);
     this.topology = { clusterId: 'c', epoch: 1, featureLevel, nodes: [], tables: [this.newTable(0, slots)] };
   }
 
   next(happenings: readonly Happening[] = HAPPENINGS): Topology {
-    const tables = this.tablesAfter(happenings[this.dice.below(happenings.length)]!);
-    this.topology = { ...this.topology, epoch: this.topology.epoch + 1 + this.dice.below(2), tables };
+    const tables = this.tablesAfter(happenings[this.rng.below(happenings.length)]!);
+    this.topology = { ...this.topology, epoch: this.topology.epoch + 1 + this.rng.below(2), tables };
     return this.topology;
   }
 
   private tablesAfter(happening: Happening): readonly TableInfo[] {
     const { tables, epoch } = this.topology;
     if (happening === 'create') return [...tables, this.newTable(epoch, 3)];
-    const at = this.dice.below(tables.length);
+    const at = this.rng.below(tables.length);
     if (happening === 'drop') return tables.filter((_, other) => other !== at || other === 0);
     return tables.with(at, this.changed(tables[at]!, happening));
   }
 
   private changed(table: TableInfo, happening: Happening): TableInfo {
-    const slot = this.dice.below(table.slots);
+    const slot = this.rng.below(table.slots);
     const group = table.groups[slot]!;
     const { groupId } = group;
     const member = { nodeId: this.nodeId(), incarnation: this.topology.epoch };
     if (happening === 'split') {
       const { first, last } = hashRangeOf(table, slot);
       if (first === last) return table;
-      return withNewSlot(table, { groupId, at: (first + last + 1) >> 1, sisterId: ++this.lastGroupId }, [
+      return tableAfterSplit(table, { groupId, at: (first + last + 1) >> 1, sisterId: ++this.lastGroupId }, [
         member,
       ]);
     }
@@ -48,7 +53,7 @@ export class TopologyHistory {
       const next = slotAfter(table, slot);
       return next === undefined
         ? table
-        : withoutSource(table, { groupId, guestId: table.groups[next]!.groupId });
+        : tableAfterMerge(table, { groupId, guestId: table.groups[next]!.groupId });
     }
     const recovery = happening === 'recover' && {
       recovery: { survivor: member, givenUp: [{ nodeId: 1, incarnation: 0 }] },
@@ -72,6 +77,6 @@ export class TopologyHistory {
   }
 
   private nodeId(): number {
-    return 1 + this.dice.below(NODES);
+    return 1 + this.rng.below(NODES);
   }
 }

@@ -6,7 +6,7 @@ import { type Client, SessionWorld, table } from './session-world.js';
 
 /** As the replica tells it that served the read: the slots here are no real ones. */
 function changed(world: SessionWorld, ...names: readonly string[]): void {
-  world.host.channels.copiesAreOld([{ nodeId: 1, names: [...names], writer: 'another' }]);
+  world.host.pubsub.invalidateKeys([{ nodeId: 1, names: [...names], writer: 'another' }]);
 }
 
 async function tracking(world: SessionWorld, options = ''): Promise<Client> {
@@ -34,13 +34,13 @@ test('a client is told once of each key that it read', async () => {
 
 test('what a client has read is forgotten with it, though the keys never change', async () => {
   const world = new SessionWorld(table(0, 'default', 16));
-  const { copies } = world.host.channels;
+  const { trackingTable } = world.host.pubsub;
   const [leaving, staying] = [await tracking(world), await tracking(world)];
   await leaving.send('GET a', 'GET b', 'GET c');
   await staying.send('GET a');
   changed(world, 'c');
   await leaving.send('CLIENT TRACKING OFF');
-  assert.deepEqual([copies.keyCount, copies.itemCount], [1, 1]);
+  assert.deepEqual([trackingTable.keyCount, trackingTable.itemCount], [1, 1]);
   changed(world, 'a');
   assert.equal(await staying.send('PING'), `${drop('a')}|+PONG`);
 });
@@ -74,7 +74,7 @@ test('the word never overtakes the reply that it concerns', async () => {
 test('when a node is lost everything may be old', async () => {
   const world = new SessionWorld(table(0, 'default', 16));
   const client = await tracking(world);
-  world.host.channels.peerDown(2);
+  world.host.pubsub.peerDown(2);
   assert.equal(await client.send('PING'), '>2|$10|invalidate|_|+PONG');
 });
 
@@ -113,16 +113,16 @@ test('another connection may be told instead, in either protocol, and its end is
 test('with BCAST a client hears of all changes under its prefixes, which must not overlap', async () => {
   const world = new SessionWorld(table(0, 'default', 16));
   const client = await tracking(world, 'BCAST PREFIX a: PREFIX b:');
-  assert.ok(world.host.channels.keysAreFollowed);
+  assert.ok(world.host.pubsub.needsKeyEvents);
   const event = (name: string) => ({ key: Buffer.from(name), eventClass: '$', event: 'set' });
-  world.host.channels.tellAll([event('a:1'), event('c:1'), event('b:1'), event('a:2')], 1);
+  world.host.pubsub.publishNotices([event('a:1'), event('c:1'), event('b:1'), event('a:2')], 1);
   assert.equal(await client.send('PING'), `${drop('a:1', 'a:2')}|${drop('b:1')}|+PONG`);
   assert.match(
     await client.send('CLIENT TRACKING ON BCAST PREFIX a:b'),
     /^-ERR Prefix 'a:b' overlaps with an existing/,
   );
   await client.send('CLIENT TRACKING OFF');
-  assert.equal(world.host.channels.keysAreFollowed, false);
+  assert.equal(world.host.pubsub.needsKeyEvents, false);
 });
 
 test('with NOLOOP a client hears nothing of what it did itself, also with BCAST', async () => {
@@ -141,6 +141,6 @@ test('with NOLOOP a client hears nothing of what it did itself, also with BCAST'
     event: 'set',
     writer,
   });
-  world.host.channels.tellAll([event('a', own), event('b', 'another'), event('c', own)], 1);
+  world.host.pubsub.publishNotices([event('a', own), event('b', 'another'), event('c', own)], 1);
   assert.equal(await client.send('PING'), `${drop('b')}|+PONG`);
 });

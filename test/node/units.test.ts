@@ -5,17 +5,17 @@ import { declaredLocks } from '../../src/node/routing/dist-txn.js';
 import type { RouteOutcome } from '../../src/node/routing/route.js';
 import type { SessionQueue } from '../../src/node/routing/session-queue.js';
 import { TopologyView } from '../../src/node/topology/topology-view.js';
-import { Finisher } from '../../src/node/txn/commit-resolver.js';
-import { UnitRun } from '../../src/node/txn/coordinator.js';
-import { type QueuedUnit, UnitQueue } from '../../src/node/txn/dist-txn-queue.js';
-import { ReadRun } from '../../src/node/txn/optimistic-read.js';
+import { CommitResolver } from '../../src/node/txn/commit-resolver.js';
+import { TxnCoordinator } from '../../src/node/txn/coordinator.js';
+import { DistTxnQueue, type QueuedDistTxn } from '../../src/node/txn/dist-txn-queue.js';
+import { OptimisticRead } from '../../src/node/txn/optimistic-read.js';
 import { OrphanLocks } from '../../src/node/txn/orphan-locks.js';
 import { array, bulk, NULL, OK } from '../../src/resp/reply.js';
 import { stateMachine } from '../../src/scripting/state-machine.js';
-import { keysIn, keysOfStep } from '../../src/slot/model/internal-commands.js';
+import { keysOfInternalCommand, writeSetKeyCount } from '../../src/slot/model/internal-commands.js';
 import type { LockMode } from '../../src/slot/model/lock-table.js';
-import type { Group, StepGroup } from '../../src/slot/model/request-body.js';
-import { groupOfKey } from '../../src/slot/model/table-layout.js';
+import type { InternalBatch, RequestBody } from '../../src/slot/model/request-body.js';
+import { groupIdOfKey } from '../../src/slot/model/table-layout.js';
 import { VirtualClock } from '../pm/virtual-env.js';
 import { table } from './session-world.js';
 
@@ -24,36 +24,36 @@ const HOME = TABLE.groups[0]!.groupId;
 const topology = new TopologyView({ clusterId: 'c', epoch: 1, nodes: [], tables: [TABLE] });
 const { env } = new VirtualClock().env(1);
 
-function isLock(group: Group): boolean {
-  return group.kind === 'step' && group.step.kind === 'lock';
+function isLock(group: RequestBody): boolean {
+  return group.kind === 'step' && group.command.kind === 'lock';
 }
 
 test('what only reads is no answer where another leader of the home may have let go of its locks meanwhile', async () => {
   const commands = ['a', 'b', 'c', 'd'].map((key) => {
     return { tableId: 0, argv: [Buffer.from('GET'), Buffer.from(key)] };
   });
-  const unit = { kind: 'unit', watched: [], commands } as const;
+  const distTxn = { kind: 'unit', watched: [], commands } as const;
   const outcomeOf = (homeSays: RouteOutcome): Promise<unknown> =>
-    new UnitRun({
-      ...{ env, machine: stateMachine, id: '1.1.x.1', home: HOME, topology },
-      unit,
-      locks: declaredLocks(unit, stateMachine, () => TABLE, true),
+    new TxnCoordinator({
+      ...{ env, stateMachine, id: '1.1.x.1', coordinator: HOME, topology },
+      distTxn,
+      locks: declaredLocks(distTxn, stateMachine, () => TABLE, true),
       deadlineMs: 1000,
       nowMs: () => 1,
-      internal: () => undefined,
-      isFollowed: false,
-      tell: () => {},
-      ask: async (kind, _groupId, group) => {
+      readInternal: () => undefined,
+      keyspaceEventsEnabled: false,
+      publish: () => {},
+      send: async (kind, _groupId, group) => {
         if (kind === 'read') return homeSays;
         return { kind: 'done', replies: [isLock(group) ? array(commands.map(() => NULL)) : OK] };
       },
       commit: () => assert.fail('there is nothing to commit'),
-      finish: () => assert.fail('there is nothing to finish'),
+      resolve: () => assert.fail('there is nothing to finish'),
     }).run();
   const replies = commands.map(() => NULL);
   assert.deepEqual(await outcomeOf({ kind: 'done', replies: [array([])] }), { kind: 'done', replies });
-  const refused = { kind: 'refused', why: 'notLeader' } as const;
-  assert.deepEqual(await outcomeOf(refused), refused);
+  const rejected = { kind: 'refused', reason: 'notLeader' } as const;
+  assert.deepEqual(await outcomeOf(rejected), rejected);
 });
 
 test('what only reads in two slots goes to the other one once, after the home, and then looks whether the home is unchanged', async () => {
@@ -61,17 +61,25 @@ test('what only reads in two slots goes to the other one once, after the home, a
   const commands = ['a', 'b', 'c', 'd'].map((key) => {
     return { tableId: 0, argv: [Buffer.from('GET'), Buffer.from(key)] };
   });
-  const unit = { kind: 'unit', watched: [], commands } as const;
-  const ran = await new ReadRun({
-    ...{ env, machine: stateMachine, home: HOME, topology, unit, isFollowed: false, mayWrite: false },
-    locks: declaredLocks(unit, stateMachine, () => TABLE, true),
+  const distTxn = { kind: 'unit', watched: [], commands } as const;
+  const ran = await new OptimisticRead({
+    ...{
+      env,
+      stateMachine,
+      coordinator: HOME,
+      topology,
+      distTxn,
+      keyspaceEventsEnabled: false,
+      mayWrite: false,
+    },
+    locks: declaredLocks(distTxn, stateMachine, () => TABLE, true),
     nowMs: () => 1,
-    internal: () => undefined,
-    ask: async (_kind, groupId, group) => {
+    readInternal: () => undefined,
+    send: async (_kind, groupId, group) => {
       assert.ok(group.kind === 'step');
-      const isFirst = group.step.kind === 'readKeys';
+      const isFirst = group.command.kind === 'readKeys';
       asked.push(`${groupId === HOME ? 'home' : 'other'} ${isFirst ? 'read' : 'unchanged?'}`);
-      const rows = keysOfStep(group.step).map(() => NULL);
+      const rows = keysOfInternalCommand(group.command).map(() => NULL);
       return { kind: 'done', replies: [array(isFirst ? [bulk(Buffer.from('mark')), ...rows] : [])] };
     },
   }).run();
@@ -86,33 +94,33 @@ test('what only reads in two slots goes to the other one once, after the home, a
 test('a key that has another slot than its locks say is locked there, and changed there', async () => {
   const keys = ['a', 'b', 'c', 'd'];
   const commands = keys.map((key) => ({ tableId: 0, argv: [Buffer.from('INCR'), Buffer.from(key)] }));
-  const unit = { kind: 'unit', watched: [], commands } as const;
+  const distTxn = { kind: 'unit', watched: [], commands } as const;
   // As at a node that has heard of a merge from the slots, and then of a topology from before it.
   const merged = table(0, 'default', 1);
   const changed: [groupId: number, keys: number][] = [];
-  const outcome = await new UnitRun({
-    ...{ env, machine: stateMachine, id: '1.1.x.1', home: HOME, topology },
-    unit,
-    locks: declaredLocks(unit, stateMachine, () => merged, true),
+  const outcome = await new TxnCoordinator({
+    ...{ env, stateMachine, id: '1.1.x.1', coordinator: HOME, topology },
+    distTxn,
+    locks: declaredLocks(distTxn, stateMachine, () => merged, true),
     deadlineMs: 1000,
     nowMs: () => 1,
-    internal: () => undefined,
-    isFollowed: false,
-    tell: () => {},
-    ask: async (_kind, _groupId, group) => {
+    readInternal: () => undefined,
+    keyspaceEventsEnabled: false,
+    publish: () => {},
+    send: async (_kind, _groupId, group) => {
       return { kind: 'done', replies: [isLock(group) ? array(keys.map(() => NULL)) : OK] };
     },
-    commit: async ({ effects }) => {
-      changed.push([HOME, keysIn(effects)]);
+    commit: async ({ writeSet }) => {
+      changed.push([HOME, writeSetKeyCount(writeSet)]);
       return { kind: 'done', replies: [OK] };
     },
-    finish: (others) => {
-      for (const { groupId, effects } of others) changed.push([groupId, keysIn(effects)]);
+    resolve: (others) => {
+      for (const { groupId, writeSet } of others) changed.push([groupId, writeSetKeyCount(writeSet)]);
     },
   }).run();
   assert.equal(outcome.kind, 'done');
   const expected = TABLE.groups.map(({ groupId }): [number, number] => {
-    return [groupId, keys.filter((key) => groupOfKey(TABLE, Buffer.from(key)) === groupId).length];
+    return [groupId, keys.filter((key) => groupIdOfKey(TABLE, Buffer.from(key)) === groupId).length];
   });
   assert.ok(expected.every(([, count]) => count > 0));
   assert.deepEqual(changed.sort(), expected);
@@ -125,16 +133,16 @@ test('who leads the home no more leaves the rest to whoever does, though a slot 
   const session = {
     execute: (_groupId: number, { done }: { done: (outcome: RouteOutcome) => void }) => {
       asked++;
-      done({ kind: 'refused', why: 'noLeader' });
+      done({ kind: 'refused', reason: 'noLeader' });
     },
   } as unknown as SessionQueue;
-  const finisher = new Finisher(
+  const finisher = new CommitResolver(
     clock.env(1).env,
     () => session,
     () => leads,
     () => false,
   );
-  finisher.finish('1.1.x.1', HOME, [{ groupId: 2, effects: Buffer.alloc(0) }]);
+  finisher.resolve('1.1.x.1', HOME, [{ groupId: 2, writeSet: Buffer.alloc(0) }]);
   await clock.pass(1000);
   assert.ok(asked > 1, 'it is not said again');
   leads = false;
@@ -146,13 +154,13 @@ test('who leads the home no more leaves the rest to whoever does, though a slot 
 test('units that want the same keys wait for each other at their home, and then run together', async () => {
   const runs: string[][] = [];
   const ends: (() => void)[] = [];
-  const queue = new UnitQueue<QueuedUnit & { readonly name: string }>((units) => {
+  const queue = new DistTxnQueue<QueuedDistTxn & { readonly name: string }>((units) => {
     runs.push(units.map(({ name }) => name));
     return new Promise((resolve) => ends.push(resolve));
   });
-  const add = (name: string, keys: string, mode: LockMode = 'exclusive', isAlone = false): void => {
+  const add = (name: string, keys: string, mode: LockMode = 'exclusive', isUnbatchable = false): void => {
     const lock = new Map([...keys].map((key) => [key, mode]));
-    queue.add({ name, locks: new Map([[1, lock]]), isAlone });
+    queue.add({ name, locks: new Map([[1, lock]]), isUnbatchable });
   };
   add('first', 'ab');
   add('apart', 'c');
@@ -183,17 +191,19 @@ test('a lock goes whose unit had its home in a slot that is being merged and ans
   const session = {
     execute: (
       groupId: number,
-      { group, done }: { group: StepGroup; done: (outcome: RouteOutcome) => void },
+      { body, done }: { body: InternalBatch; done: (outcome: RouteOutcome) => void },
     ) => {
-      asked.push(`${groupId} ${group.step.kind}`);
+      asked.push(`${groupId} ${body.command.kind}`);
       done({ kind: 'done', replies: [OK] });
     },
   } as unknown as SessionQueue;
   const replicas = { all: slots, get: (groupId: number) => slots[groupId - 1] };
   const orphans = new OrphanLocks(
     replicas as unknown as ConstructorParameters<typeof OrphanLocks>[0],
-    { take: () => replicas.all, keep: () => {} } as unknown as ConstructorParameters<typeof OrphanLocks>[1],
-    {} as Finisher,
+    { take: () => replicas.all, markActive: () => {} } as unknown as ConstructorParameters<
+      typeof OrphanLocks
+    >[1],
+    {} as CommitResolver,
     () => session,
     () => false,
     () => false,

@@ -6,33 +6,33 @@ import {
   decodeCheckMessage,
   encodeCheckMessage,
 } from '../../src/node/consistency/messages.js';
-import { type Finding, judge, type Verdict } from '../../src/node/consistency/verdict.js';
+import { compareDigests, type Finding, type Verdict } from '../../src/node/consistency/verdict.js';
 import { FormatError } from '../../src/util/bytes.js';
 
 /** One letter for each of the members 1, 2, ...: its digest, `?` for no answer, `!` for unreadable rows, or `-` if it is no voter. */
-function verdictOf(answers: string, earlier?: Finding): Verdict {
-  const members = [...answers]
-    .map((answer, at) => [at + 1, answer] as const)
-    .filter(([, answer]) => answer !== '-');
-  const answered = members.filter(([, answer]) => answer !== '?');
-  const hashes = new Map(answered.map(([member, answer]) => [member, answer === '!' ? undefined : answer]));
-  return judge({ index: 9, voters: members.map(([member]) => member), hashes }, earlier);
+function verdictOf(replies: string, earlier?: Finding): Verdict {
+  const members = [...replies]
+    .map((reply, at) => [at + 1, reply] as const)
+    .filter(([, reply]) => reply !== '-');
+  const replied = members.filter(([, reply]) => reply !== '?');
+  const hashes = new Map(replied.map(([member, reply]) => [member, reply === '!' ? undefined : reply]));
+  return compareDigests({ index: 9, voters: members.map(([member]) => member), hashes }, earlier);
 }
 
-function findingOf(answers: string, earlier?: Finding): Finding {
-  const verdict = verdictOf(answers, earlier);
-  assert.ok(verdict.kind === 'mismatch', answers);
+function findingOf(replies: string, earlier?: Finding): Finding {
+  const verdict = verdictOf(replies, earlier);
+  assert.ok(verdict.kind === 'mismatch', replies);
   return verdict.finding;
 }
 
 /** The members that are ordered into quarantine. */
-function quarantined(answers: string, earlier?: Finding): readonly number[] {
-  const { hasMajority, condemned } = findingOf(answers, earlier);
+function quarantined(replies: string, earlier?: Finding): readonly number[] {
+  const { hasMajority, condemned } = findingOf(replies, earlier);
   return hasMajority ? condemned : [];
 }
 
 test('equal digests are no mismatch, however few there are', () => {
-  for (const answers of ['aaa', 'aa?', 'a??', 'a']) assert.deepEqual(verdictOf(answers), { kind: 'equal' });
+  for (const replies of ['aaa', 'aa?', 'a??', 'a']) assert.deepEqual(verdictOf(replies), { kind: 'equal' });
 });
 
 test('replicas that differ from a majority of all voters are condemned', () => {
@@ -43,8 +43,8 @@ test('replicas that differ from a majority of all voters are condemned', () => {
 });
 
 test('nothing is condemned without a majority of all voters', () => {
-  for (const answers of ['ab', 'abc', 'ab?', 'aabb', 'aab??', 'a!!', '!'])
-    assert.deepEqual(quarantined(answers), [], answers);
+  for (const replies of ['ab', 'abc', 'ab?', 'aabb', 'aab??', 'a!!', '!'])
+    assert.deepEqual(quarantined(replies), [], replies);
 });
 
 test('a replica that is already condemned does not help to outvote another, and is reminded only while a majority is left', () => {
@@ -69,11 +69,11 @@ test('messages survive encoding, and malformed ones are rejected', () => {
   const head = { groupId: 3, term: 4, index: 9 };
   const messages: readonly CheckMessage[] = [
     { ...head, kind: 'ask', memberId: 2 ** 32 + 1 },
-    { ...head, kind: 'answer', memberId: 2, answer: { kind: 'digest', hash: 'ab12' } },
-    { ...head, kind: 'answer', memberId: 2, answer: { kind: 'unreadable', reason: 'checksum' } },
-    { ...head, kind: 'answer', memberId: 2, answer: { kind: 'skipped' } },
+    { ...head, kind: 'answer', memberId: 2, result: { kind: 'digest', hash: 'ab12' } },
+    { ...head, kind: 'answer', memberId: 2, result: { kind: 'unreadable', reason: 'checksum' } },
+    { ...head, kind: 'answer', memberId: 2, result: { kind: 'skipped' } },
     ...['baa', 'ab?', 'abc'].map(
-      (answers) => ({ ...head, kind: 'finding', finding: findingOf(answers) }) as const,
+      (replies) => ({ ...head, kind: 'finding', finding: findingOf(replies) }) as const,
     ),
     { ...head, kind: 'clean' },
   ];

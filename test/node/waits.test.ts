@@ -1,8 +1,8 @@
 /** WAIT: which leaders are asked, what the least of their answers is, and when there is nothing more to wait for. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { countAcks } from '../../src/node/routing/wait-command.js';
-import type { AckQuestion } from '../../src/slot/requests/wait-acks.js';
+import { waitForAcks } from '../../src/node/routing/wait-command.js';
+import type { AckQuery } from '../../src/slot/requests/wait-acks.js';
 import { Fleet, GROUP, SELF } from './fleet.js';
 
 const AT = { index: 9, term: 5 };
@@ -15,8 +15,8 @@ function waiting(
 ): { count: number; gone: boolean } {
   const result = { count: -1, gone: false };
   const writes = new Map(groups.map((groupId) => [groupId, AT]));
-  const desired = { needed, timeoutMs, isGone: () => result.gone };
-  void countAcks(fleet.router, writes, desired).then((count) => {
+  const desired = { needed, timeoutMs, isClientClosed: () => result.gone };
+  void waitForAcks(fleet.router, writes, desired).then((count) => {
     result.count = count;
   });
   return result;
@@ -24,10 +24,10 @@ function waiting(
 
 test('a leader here is asked for the place of the write, and its answer is enough', async () => {
   const fleet = new Fleet();
-  const asked: AckQuestion[] = [];
+  const asked: AckQuery[] = [];
   fleet.onAcks = (question) => {
     asked.push(question);
-    question.answer({ kind: 'acks', count: 2, lost: false });
+    question.reply({ kind: 'acks', count: 2, lost: false });
   };
   fleet.leads(SELF, 5);
   const result = waiting(fleet, [GROUP], 2, 1000);
@@ -41,10 +41,10 @@ test('over several slots the least counts, and time ends it', async () => {
   const counts = [2, 1];
   fleet.onAcks = (question) => {
     const count = counts.shift()!;
-    if (count >= question.needed) question.answer({ kind: 'acks', count, lost: false });
+    if (count >= question.needed) question.reply({ kind: 'acks', count, lost: false });
     else
       fleet.env.after(question.deadlineMs - fleet.env.monotonicMs(), () =>
-        question.answer({ kind: 'acks', count, lost: false }),
+        question.reply({ kind: 'acks', count, lost: false }),
       );
   };
   fleet.leads(SELF, 5);
@@ -58,7 +58,7 @@ test('over several slots the least counts, and time ends it', async () => {
 
 test('a write that is lost ends the wait at once', async () => {
   const fleet = new Fleet();
-  fleet.onAcks = (question) => question.answer({ kind: 'acks', count: 0, lost: true });
+  fleet.onAcks = (question) => question.reply({ kind: 'acks', count: 0, lost: true });
   fleet.leads(SELF, 6);
   const result = waiting(fleet, [GROUP], 1, Number.POSITIVE_INFINITY);
   await fleet.clock.pass(10);
@@ -69,7 +69,7 @@ test('who leads no more is not believed: the next leader is asked', async () => 
   const fleet = new Fleet();
   let asked = 0;
   fleet.onAcks = (question) =>
-    question.answer(++asked === 1 ? { kind: 'refused' } : { kind: 'acks', count: 1, lost: false });
+    question.reply(++asked === 1 ? { kind: 'refused' } : { kind: 'acks', count: 1, lost: false });
   fleet.leads(SELF, 5);
   const result = waiting(fleet, [GROUP], 1, Number.POSITIVE_INFINITY);
   await fleet.clock.pass(10);
@@ -83,7 +83,7 @@ test('a connection that is gone waits no longer than a second', async () => {
   const fleet = new Fleet();
   fleet.onAcks = (question) =>
     void fleet.env.after(question.deadlineMs - fleet.env.monotonicMs(), () =>
-      question.answer({ kind: 'acks', count: 0, lost: false }),
+      question.reply({ kind: 'acks', count: 0, lost: false }),
     );
   fleet.leads(SELF, 5);
   const result = waiting(fleet, [GROUP], 1, Number.POSITIVE_INFINITY);

@@ -8,7 +8,7 @@ import {
   decodeRequest,
   encodeReplyMessage,
   encodeRequest,
-  recognized,
+  restoreErrorKind,
   type WireReply,
   type WireRequest,
 } from '../../src/node/routing/wire.js';
@@ -37,7 +37,7 @@ const request: fc.Arbitrary<WireRequest> = fc.oneof(
       remainingMs: fc.nat(),
       session: fc.string({ unit: 'grapheme', maxLength: 20 }),
       access: fc.constantFrom('read' as const, 'write' as const),
-      group: fc.record(
+      body: fc.record(
         {
           kind: fc.constantFrom('lone' as const, 'atomic' as const),
           commands: fc.array(command, { maxLength: 4 }),
@@ -68,7 +68,7 @@ const reply: fc.Arbitrary<WireReply> = fc.oneof(
     {
       kind: fc.constant('refused' as const),
       requestId: id,
-      why: fc.constantFrom('notLeader', 'busy', 'tooLarge', 'diskFull', 'timeout', 'replyTooLarge'),
+      reason: fc.constantFrom('notLeader', 'busy', 'tooLarge', 'diskFull', 'timeout', 'replyTooLarge'),
       leaderNodeId: id,
       term: id,
     },
@@ -90,7 +90,7 @@ test('a time left is never sent as less than nothing', () => {
     remainingMs: -3.5,
     session: 's',
     access: 'read',
-    group: { kind: 'lone', commands: [] },
+    body: { kind: 'lone', commands: [] },
   });
   const back = decodeRequest(sent);
   assert.equal(back.kind === 'execute' && back.remainingMs, 0);
@@ -110,8 +110,8 @@ test('cut or tampered messages, and noise, throw FormatError or mean something; 
       for (const decode of [decodeRequest, decodeReplyMessage]) {
         try {
           decode(message);
-        } catch (why) {
-          assert.ok(why instanceof FormatError, String(why));
+        } catch (error) {
+          assert.ok(error instanceof FormatError, String(error));
         }
       }
     }),
@@ -140,14 +140,14 @@ test('what a client leans on, and units, are said in the words of version 859279
   const key = Buffer.from('a');
   const get = [Buffer.from('get'), key];
   const eval_ = ['eval', 'return 1', '0'].map((word) => Buffer.from(word));
-  const user = { name: 'anna', rights: '+@all' };
+  const user = { name: 'anna', permissions: '+@all' };
   const watched = [{ token: '7:1', keys: [key] }];
   const cases: readonly (readonly [asked: Payload, lines: readonly string[]])[] = [
     [{ kind: 'atomic', commands: [get], watched }, ['WATCH 7:1 a', 'get a']],
     [
       {
         kind: 'step',
-        step: { kind: 'lock', unit: '1.1.x.1', waits: true, exclusive: [key], shared: [] },
+        command: { kind: 'lock', txnId: '1.1.x.1', waits: true, exclusive: [key], shared: [] },
         watched,
       },
       ['WATCH 7:1 a', '\0lock 1.1.x.1 1 a'],
@@ -180,11 +180,11 @@ test('what a client leans on, and units, are said in the words of version 859279
 });
 
 test('errors by which a node decides what comes next keep their kind between nodes', () => {
-  const kinds: readonly (readonly [text: string, why: ErrorKind])[] = [
+  const kinds: readonly (readonly [text: string, reason: ErrorKind])[] = [
     ['ERR Script attempted to access a non local key in a cluster node', 'foreignKeys'],
     ['NOSCRIPT No matching script. Please use EVAL.', 'noScript'],
     ['ERR Function not found', 'noFunction'],
   ];
-  for (const [text, why] of kinds) assert.deepEqual(recognized(error(text)), error(text, why));
-  for (const other of [error('ERR syntax error'), OK]) assert.equal(recognized(other), other);
+  for (const [text, reason] of kinds) assert.deepEqual(restoreErrorKind(error(text)), error(text, reason));
+  for (const other of [error('ERR syntax error'), OK]) assert.equal(restoreErrorKind(other), other);
 });

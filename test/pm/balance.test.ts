@@ -27,10 +27,10 @@ const freeGroups = fc
   .map(({ nodes, leaders }) => {
     const all = [...Array(nodes).keys()].map((n) => n + 1);
     const groups = leaders.map(
-      ([tableId, dice], groupId): GroupLeadership => ({
+      ([tableId, rng], groupId): GroupLeadership => ({
         groupId,
         tableId,
-        leaderNodeId: all[dice % nodes]!,
+        leaderNodeId: all[rng % nodes]!,
         targetNodeIds: all,
       }),
     );

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { managerTable } from '../../src/cluster/manager-table.js';
-import { foundingState } from '../../src/pm/initial-metadata.js';
+import { buildInitialState } from '../../src/pm/initial-metadata.js';
 import { address, registrationKey, World, type WorldPm } from './world.js';
 
 const reasons = ({ manager }: WorldPm): readonly string[] =>
@@ -14,7 +14,7 @@ test("nodes that found a cluster together wait for each other, then for the copi
   const nodes = [{ nodeId: 1, ...address('a', 7000), ...carries }];
   const topology = { clusterId: 'c', epoch: 1, nodes, tables: [managerTable(16, 1, 1)] };
   const founder = { registrationKey: registrationKey('a'), commitId: 'first', nowMs: 0 };
-  const home = { metadata: world.metadata, founding: () => foundingState(topology, founder) };
+  const home = { metadata: world.metadata, initialState: () => buildInitialState(topology, founder) };
   const pm = await world.pm('a:9300', 3, undefined, undefined, home);
   const first = await world.node(pm, 'a', 7000, carries);
   assert.equal(first.notice, 'table default is made when enough nodes are here: 1 of 3 (those listed in pm)');

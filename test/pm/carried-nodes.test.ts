@@ -4,8 +4,8 @@ import { test } from 'node:test';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import { desiredNodeIds } from '../../src/cluster/group-members.js';
 import { MANAGER_TABLE, managerTable } from '../../src/cluster/manager-table.js';
-import { foundingState } from '../../src/pm/initial-metadata.js';
-import { groupsOf } from '../../src/pm/model.js';
+import { buildInitialState } from '../../src/pm/initial-metadata.js';
+import { allGroups } from '../../src/pm/model.js';
 import { address, registrationKey, World, type WorldNode, type WorldPm } from './world.js';
 
 const CARRYING = { featureLevel: FEATURE_LEVEL, managerPort: 9300 };
@@ -24,7 +24,7 @@ class Cluster {
     const first = { nodeId: 1, ...address('db1', 7010), managerPort: CARRYING.managerPort };
     const topology = { clusterId: 'c', epoch: 1, nodes: [first], tables: [managerTable(1000, 1, 1)] };
     const founder = { registrationKey: registrationKey('db1'), commitId: 'first', nowMs: 0 };
-    const home = { metadata: world.metadata, founding: () => foundingState(topology, founder) };
+    const home = { metadata: world.metadata, initialState: () => buildInitialState(topology, founder) };
     world.replaceAfterMs = TEN_MINUTES_MS;
     cluster.pm = await world.pm('pm:9300', 1, undefined, undefined, home);
     for (let id = 1; id <= size; id++) await cluster.add(`db${id}`, 7000 + 10 * id);
@@ -51,7 +51,7 @@ class Cluster {
     for (let second = 0; second < seconds; second++) {
       const running = this.nodes.filter(({ ended }) => ended === undefined);
       const leaders = new Map<number, number>();
-      for (const group of groupsOf(this.manager.state())) {
+      for (const group of allGroups(this.manager.state())) {
         const members = desiredNodeIds(group);
         const up = members.filter((id) => running.some(({ nodeId }) => nodeId === id));
         if (up.length * 2 > members.length) leaders.set(group.groupId, up[0]!);
@@ -113,7 +113,7 @@ test('shrinking never leaves the metadata without a running majority', async () 
 test('a machine that is reinstalled at a new address gets its replicas at once, although a spare node exists', async () => {
   const cluster = await Cluster.start(4);
   const slotsOn = (nodeId: number): readonly number[] =>
-    groupsOf(cluster.manager.state()).flatMap((group) =>
+    allGroups(cluster.manager.state()).flatMap((group) =>
       desiredNodeIds(group).includes(nodeId) ? [group.groupId] : [],
     );
   const lost = slotsOn(2);

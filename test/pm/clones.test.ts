@@ -39,11 +39,11 @@ test('a replica with lost writes is the first risk, and is not rebuilt', async (
   for (const key of ['a', 'b', 'c']) nodes.push(await world.node(pm, key));
   await world.clock.pass(100);
   const { cluster, tables } = manager.state();
-  const damaged = [
+  const corrupt = [
     { groupId: tables[0]!.groups[0]!.groupId, incarnation: 0, why: lostCommitsReason(5, 9, 3) },
   ];
   for (const node of nodes)
-    manager.report({ ...node.reportOf(() => 1), ...(node === nodes[1] && { damaged }) });
+    manager.report({ ...node.reportOf(() => 1), ...(node === nodes[1] && { damaged: corrupt }) });
   manager.nodeRegistry.noteRollbackWarning(3, 'was rolled back');
   await world.clock.pass(1500);
   assert.equal(manager.state().cluster.epoch, cluster.epoch);

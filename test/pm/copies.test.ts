@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { desiredNodeIds } from '../../src/cluster/group-members.js';
 import type { TableInfo } from '../../src/cluster/topology.js';
-import { copiesFor } from '../../src/pm/replicas/replica-count.js';
+import { feasibleReplicaCount } from '../../src/pm/replicas/replica-count.js';
 import { World, type WorldNode, type WorldPm } from './world.js';
 
 class Cluster {
@@ -133,7 +133,7 @@ test('a table that is made while most nodes are away gets its copies when they a
 });
 
 test('of even numbers of machines only two make a difference', () => {
-  const copies = [1, 2, 3, 4, 5, 6, 7, 8].map((machines) => copiesFor(7, machines));
+  const copies = [1, 2, 3, 4, 5, 6, 7, 8].map((machines) => feasibleReplicaCount(7, machines));
   assert.deepEqual(copies, [1, 2, 3, 3, 5, 5, 7, 7]);
-  assert.equal(copiesFor(3, 9), 3);
+  assert.equal(feasibleReplicaCount(3, 9), 3);
 });

@@ -7,12 +7,12 @@ import type { AddressInfo } from 'node:net';
 import { createServer } from 'node:net';
 import type { TestContext } from 'node:test';
 import { requireDebian } from '../conformance/require-debian.js';
-import { eventually, temporaryFolder } from './real.js';
+import { eventually, temporaryDirectory } from './real.js';
 
 export interface EtcdProcess {
   /** `127.0.0.1:port`. */
   readonly address: string;
-  readonly folder: string;
+  readonly directory: string;
   /** Resolves when it answers; a member of several does once a majority is there. */
   start(): Promise<void>;
   kill(): Promise<void>;
@@ -49,7 +49,7 @@ async function prepareEtcd(
   more: Readonly<Record<string, string>>,
 ): Promise<EtcdProcess> {
   const program = requireDebian('etcd-server');
-  const folder = await temporaryFolder(context);
+  const directory = await temporaryDirectory(context);
   const clientPort = await freePort();
   const url = `http://127.0.0.1:${clientPort}`;
   let child: ChildProcess | undefined;
@@ -62,24 +62,24 @@ async function prepareEtcd(
     await ended;
   };
   const start = async (): Promise<void> => {
-    child = spawn(program, etcdArguments(folder, url, `http://127.0.0.1:${peerPort}`, more), {
+    child = spawn(program, etcdArguments(directory, url, `http://127.0.0.1:${peerPort}`, more), {
       stdio: 'ignore',
     });
     await eventually('etcd healthy', () => isHealthy(url));
   };
   context.after(kill);
-  return { address: `127.0.0.1:${clientPort}`, folder, start, kill };
+  return { address: `127.0.0.1:${clientPort}`, directory, start, kill };
 }
 
 function etcdArguments(
-  folder: string,
+  directory: string,
   clientUrl: string,
   peerUrl: string,
   more: Readonly<Record<string, string>>,
 ): readonly string[] {
   const settings = {
     name: 'test',
-    'data-dir': `${folder}/etcd`,
+    'data-dir': `${directory}/etcd`,
     'listen-client-urls': clientUrl,
     'advertise-client-urls': clientUrl,
     'listen-peer-urls': peerUrl,

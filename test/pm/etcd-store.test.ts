@@ -109,7 +109,7 @@ test('etcd store', async (outer) => {
         fence = won;
         events.push('elected');
       },
-      onLost: (why) => events.push(`lost: ${why}`),
+      onLost: (reason) => events.push(`lost: ${reason}`),
       onLeader: () => {},
     });
     store.watch('a', { onSnapshot: () => {}, onChanges: () => {} });
@@ -143,12 +143,12 @@ test('etcd without space refuses: nothing was changed, and what to do about it',
   const fence = { key: LEADER_KEY, revision: 0 };
   const catalog = new Catalog({ store, env: realEnv, fence: () => fence, onState: () => {} });
   context.after(() => catalog.close());
-  await catalog.begin();
+  await catalog.initialize();
   const fill = async (): Promise<void> => {
     for (let at = 0; at < 20; at++)
       await store.txn([], [{ kind: 'put', key: `f${at}`, value: 'x'.repeat(1_000_000) }]);
   };
-  await assert.rejects(fill(), (error) => error instanceof StoreError && error.isRefusal);
+  await assert.rejects(fill(), (error) => error instanceof StoreError && error.isRejection);
   await assert.rejects(
     catalog.commit(() => ({ cluster: { nextNodeId: 5 } })),
     /nothing was changed: etcd: it has no space left .*etcdctl alarm disarm/,
@@ -160,11 +160,14 @@ test('an etcd that is away is named with its address until it is back', async (c
   const store = connect(context, etcd, '/away/');
   store.watch('', { onSnapshot: () => {}, onChanges: () => {} });
   await store.get('x');
-  assert.equal(store.trouble, undefined);
+  assert.equal(store.unavailableReason, undefined);
   await etcd.kill();
-  await eventually('it is missed', () => store.trouble === `etcd at ${etcd.address} does not answer`);
+  await eventually(
+    'it is missed',
+    () => store.unavailableReason === `etcd at ${etcd.address} does not answer`,
+  );
   await etcd.start();
-  await eventually('it is back', () => store.trouble === undefined);
+  await eventually('it is back', () => store.unavailableReason === undefined);
 });
 
 test('etcd URLs: hosts, prefix and its default', () => {

@@ -13,7 +13,7 @@ import { AdminClient, AdminError } from '../../src/rpc/admin/admin-client.js';
 import { loadSecurity } from '../../src/rpc/security/credentials.js';
 import { startTestNodes } from './cluster.js';
 import { type EtcdProcess, freePort, startEtcdCluster } from './etcd-process.js';
-import { realEnv, temporaryFolder } from './real.js';
+import { realEnv, temporaryDirectory } from './real.js';
 
 const TALUS = join(packageRoot(), 'bin', 'talus.js');
 const SETTLED_MS_MAX = 60_000;
@@ -26,7 +26,7 @@ class PmProcess {
 
   private constructor(
     private readonly port: number,
-    private readonly folder: string,
+    private readonly directory: string,
     private readonly metadata: string,
   ) {
     this.admin = new AdminClient({
@@ -35,7 +35,7 @@ class PmProcess {
   }
 
   static async start(context: TestContext, metadata: string): Promise<PmProcess> {
-    const pm = new PmProcess(await freePort(), await temporaryFolder(context), metadata);
+    const pm = new PmProcess(await freePort(), await temporaryDirectory(context), metadata);
     context.after(() => {
       pm.admin.close();
       return pm.end();
@@ -49,7 +49,7 @@ class PmProcess {
   }
 
   start(): void {
-    const settings = ['--port', `${this.port}`, '--data-dir', this.folder, '--metadata', this.metadata];
+    const settings = ['--port', `${this.port}`, '--data-dir', this.directory, '--metadata', this.metadata];
     this.child = spawn(process.execPath, [TALUS, 'pm', ...settings], { stdio: 'ignore' });
   }
 
@@ -147,8 +147,8 @@ test('PMs on etcd outlive the death of each part, and a backup that is too old c
   });
   await makeTable(await leaderOf(pms), 'after-the-outage');
 
-  const backup = (member: EtcdProcess): string => join(member.folder, 'backup');
-  const data = (member: EtcdProcess): string => join(member.folder, 'etcd');
+  const backup = (member: EtcdProcess): string => join(member.directory, 'backup');
+  const data = (member: EtcdProcess): string => join(member.directory, 'etcd');
   await restart(etcd, () =>
     Promise.all(etcd.map((member) => cp(data(member), backup(member), { recursive: true }))),
   );

@@ -12,7 +12,7 @@ import { loadSecurity } from '../../src/rpc/security/credentials.js';
 import { SimMetadata } from '../sim/sim-metadata-store.js';
 import { type RunningPm, startTestNodes, startTestPm, type TestNode } from './cluster.js';
 import { freePort } from './etcd-process.js';
-import { eventually, realEnv, temporaryFolder } from './real.js';
+import { eventually, realEnv, temporaryDirectory } from './real.js';
 
 const SETTINGS = { bootstrapNodes: 1, defaultTableSlots: 1 };
 
@@ -42,7 +42,7 @@ test('the metadata moves into an embedded store, with the token only, and the ol
   const clusterToken = 'the-token-of-this-cluster';
   const old = await startTestPm(context, { ...SETTINGS, clusterToken, splitOps: 500 });
   const node = await withNode(context, old, clusterToken);
-  const config = pmConfigSchema.parse({ dataDir: await temporaryFolder(context), port: await freePort() });
+  const config = pmConfigSchema.parse({ dataDir: await temporaryDirectory(context), port: await freePort() });
   const reach = { addresses: [old.address], env: realEnv, security: loadSecurity({ clusterToken }) };
   await assert.rejects(
     moveToProcess({ ...reach, security: loadSecurity({}) }, config, false),
@@ -53,7 +53,7 @@ test('the metadata moves into an embedded store, with the token only, and the ol
   await assert.rejects(old.admin.getCluster(), new RegExp(`has moved .*--pm 127.0.0.1:${config.port}`));
   const store = await EmbeddedStore.open(join(config.dataDir, 'metadata'), realEnv);
   const next = await startTestPm(context, { port: config.port, httpPort: 0, clusterToken }, store);
-  await eventually('the node is there', () => next.manager.nodeRegistry.isHeard(1));
+  await eventually('the node is there', () => next.manager.nodeRegistry.hasReportedInSession(1));
   await next.admin.createTable({ name: 'orders' });
   await eventually('the node has the table', () => node.topology!.tables.length === 2);
 });
@@ -71,9 +71,9 @@ test('a node leaves its session for a PM with newer metadata, and for no other',
 test("a node ends its session when the manager's own node goes silent, and no other session", async (context) => {
   const pm = await startTestPm(context, SETTINGS);
   const node = await withNode(context, pm);
-  node.client.carrierChanged('127.0.0.1:1', true);
+  node.client.onPmNodeLivenessChanged('127.0.0.1:1', true);
   assert.deepEqual(node.events, ['up']);
-  node.client.carrierChanged(pm.address, true);
+  node.client.onPmNodeLivenessChanged(pm.address, true);
   assert.deepEqual(node.events, ['up', 'down']);
   await eventually('the only address is asked all the same', () => node.events.length === 3);
 });
@@ -91,8 +91,8 @@ test('a call that was passed on to a silent PM ends when that one leads no more'
   metadata.run([], [{ kind: 'put', key: LEADER_KEY, value: `127.0.0.1:${port}` }]);
   const pm = await startTestPm(context, SETTINGS, metadata.connect(realEnv));
   await eventually('it knows the leader', () => pm.leadership.otherLeader);
-  const refused = assert.rejects(pm.admin.createTable({ name: 'orders' }), /outcome unknown.*leads no more/);
+  const rejected = assert.rejects(pm.admin.createTable({ name: 'orders' }), /outcome unknown.*leads no more/);
   await eventually('the call is passed on', () => sockets.length > 0);
   metadata.run([], [{ kind: 'delete', key: LEADER_KEY }]);
-  await refused;
+  await rejected;
 });

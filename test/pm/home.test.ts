@@ -4,17 +4,17 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FEATURE_LEVEL, MANAGER_LEVEL } from '../../src/cluster/features.js';
+import { BUILT_IN_PM_LEVEL, FEATURE_LEVEL } from '../../src/cluster/features.js';
 import { isManagerTable, userTables } from '../../src/cluster/manager-table.js';
 import type { Topology } from '../../src/cluster/topology.js';
-import { foundingState } from '../../src/pm/initial-metadata.js';
+import { buildInitialState } from '../../src/pm/initial-metadata.js';
 import { differences } from '../../src/pm/migration/command.js';
 import {
+  type DestinationNodes,
+  type MigrationOutcome,
+  type MigrationSource,
   moveToNodes,
   moveToPm,
-  type Nodes,
-  type OldHome,
-  type Outcome,
 } from '../../src/pm/migration/steps.js';
 import { decodeState, emptyState, METADATA_PREFIX, type State } from '../../src/pm/model.js';
 import { writeMetadata } from '../../src/pm/recover-metadata.js';
@@ -38,9 +38,9 @@ class Interruption {
 
   async around<T>(call: () => Promise<T>): Promise<T> {
     await this.pass();
-    const answer = await call();
+    const reply = await call();
     await this.pass();
-    return answer;
+    return reply;
   }
 
   private async pass(): Promise<void> {
@@ -119,7 +119,7 @@ class Cluster {
     home: SimMetadata,
     stop = new Interruption(),
     dryRun = false,
-  ): Promise<Outcome | undefined> {
+  ): Promise<MigrationOutcome | undefined> {
     const real = home.connect(this.env);
     const store: Pick<typeof real, 'list' | 'txn'> = {
       list: (prefix) => stop.around(() => real.list(prefix)),
@@ -131,15 +131,15 @@ class Cluster {
     );
   }
 
-  toNodes(from: WorldPm, stop = new Interruption(), dryRun = false): Promise<Outcome | undefined> {
-    const nodes: Nodes = {
+  toNodes(from: WorldPm, stop = new Interruption(), dryRun = false): Promise<MigrationOutcome | undefined> {
+    const nodes: DestinationNodes = {
       check: () => stop.around(async () => {}),
       sendTopology: (_node, topology) =>
         stop.around(async () => {
           this.topologyOfNodes ??= topology;
           this.carried ??= this.startCarried();
         }),
-      arrive: (_node, records) => stop.around(() => this.carried!.manager.home.arrive(records)),
+      arrive: (_node, records) => stop.around(() => this.carried!.manager.migration.arrive(records)),
     };
     return this.run(
       Promise.race([moveToNodes(oldHome(from, stop), nodes, { env: this.env, dryRun }), stop.happened]),
@@ -148,8 +148,8 @@ class Cluster {
 
   private startCarried(): WorldPm {
     const founder = { registrationKey: 'of-the-node', commitId: 'founded', nowMs: 0 };
-    const founding = () => foundingState(this.topologyOfNodes!, founder);
-    return this.world.start('node-1:9300', 1, undefined, undefined, { metadata: this.slot, founding });
+    const initialState = () => buildInitialState(this.topologyOfNodes!, founder);
+    return this.world.start('node-1:9300', 1, undefined, undefined, { metadata: this.slot, initialState });
   }
 
   private countLive(): void {
@@ -159,8 +159,8 @@ class Cluster {
   }
 }
 
-function oldHome({ manager }: WorldPm, stop: Interruption): OldHome {
-  return { leave: (request) => stop.around(() => manager.home.leave(request)) };
+function oldHome({ manager }: WorldPm, stop: Interruption): MigrationSource {
+  return { leave: (request) => stop.around(() => manager.migration.leave(request)) };
 }
 
 function stateIn(home: SimMetadata): State | undefined {
@@ -177,7 +177,7 @@ function contentOf({ cluster, tables, ...rest }: State): object {
 /** The new home is live, has what the old one was left with, and decides; the old one doesn't. */
 async function assertMoved(cluster: Cluster, from: WorldPm, to: WorldPm): Promise<void> {
   await cluster.world.clock.pass(10);
-  const [left, arrived] = [from.manager.catalog.stored!, to.manager.state()];
+  const [left, arrived] = [from.manager.catalog.storedState!, to.manager.state()];
   assert.deepEqual(contentOf(arrived), contentOf(left));
   assert.deepEqual(
     [arrived.users.length, arrived.operations.length, arrived.nodes.at(-1)!.draining],
@@ -193,8 +193,11 @@ async function assertMoved(cluster: Cluster, from: WorldPm, to: WorldPm): Promis
 }
 
 /** Runs the story with an interruption at each point in turn, until the command gets through. Answers how many points there are. */
-async function atEachPoint(story: (stop: Interruption) => Promise<Outcome | undefined>): Promise<number> {
-  for (let points = 0; ; points++) if ((await story(new Interruption(points))) !== undefined) return points;
+async function atEachPoint(
+  scenario: (stop: Interruption) => Promise<MigrationOutcome | undefined>,
+): Promise<number> {
+  for (let points = 0; ; points++)
+    if ((await scenario(new Interruption(points))) !== undefined) return points;
 }
 
 test('to another PM: the same command finishes it from any point, also after the old PM was started again', async () => {
@@ -293,7 +296,7 @@ test('a home that was left gives its metadata to no second one, and an old comma
 test('a store with another cluster, or an older copy of this one, is refused and left as it is', async () => {
   const cluster = await Cluster.start();
   const state = cluster.pm.manager.state();
-  for (const [change, why] of [
+  for (const [change, reason] of [
     [{ clusterId: 'other' }, /has metadata of cluster other/],
     [{ epoch: 2 }, /has an older copy/],
   ] as const) {
@@ -302,14 +305,14 @@ test('a store with another cluster, or an older copy of this one, is refused and
       writeMetadata(home.connect(cluster.env), { ...state, cluster: { ...state.cluster, ...change } }),
     );
     const { revision } = home.map;
-    await assert.rejects(cluster.toPm(cluster.pm, home), why);
+    await assert.rejects(cluster.toPm(cluster.pm, home), reason);
     assert.equal(home.map.revision, revision);
   }
   assert.equal(cluster.pm.manager.state().cluster.move, undefined);
 });
 
 test('nodes that are older, carry no manager or are down are named at once, with what to do', async () => {
-  const older = { featureLevel: MANAGER_LEVEL - 1 };
+  const older = { featureLevel: BUILT_IN_PM_LEVEL - 1 };
   const kinds: Record<string, object> = { 'node-1': older, 'node-2': { featureLevel: FEATURE_LEVEL } };
   const cluster = await Cluster.start((name) => kinds[name] ?? CARRYING);
   cluster.pm.manager.closeSession(cluster.nodes[2]!);

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { type LoadedLeadership, loadExchange } from '../../src/pm/leader-swap.js';
-import { LastingLoads, SlotLoads } from '../../src/pm/nodes/slot-loads.js';
+import { type LoadedLeadership, planLeaderSwap } from '../../src/pm/leader-swap.js';
+import { SlotLoads, SustainedLoads } from '../../src/pm/nodes/slot-loads.js';
 
 const NODES = [1, 2, 3, 4];
 
@@ -18,7 +18,7 @@ const led = (groups: readonly LoadedLeadership[]): readonly string[] =>
   groups.map(({ tableId, leaderNodeId }) => `${tableId} ${leaderNodeId}`).sort();
 
 function exchanged(groups: readonly LoadedLeadership[]): readonly LoadedLeadership[] {
-  const moves = loadExchange(groups);
+  const moves = planLeaderSwap(groups);
   return groups.map((group) => ({ ...group, leaderNodeId: moves.get(group.groupId) ?? group.leaderNodeId }));
 }
 
@@ -34,7 +34,7 @@ test('each exchange relieves the busiest node and leaves the numbers of leadersh
       ...{ ...group, groupId },
       targetNodeIds: [...new Set([group.leaderNodeId, ...others])],
     }));
-    for (let round = 0; loadExchange(groups).size > 0; round++) {
+    for (let round = 0; planLeaderSwap(groups).size > 0; round++) {
       const after = exchanged(groups);
       assert.ok(busiest(after) < busiest(groups));
       assert.deepEqual(led(after), led(groups));
@@ -59,26 +59,26 @@ test('hot slots that happen to be led by one node are spread', () => {
 test('the load of a slot follows what its leader tells, slowly, and stands still while it is held', () => {
   const loads = new SlotLoads();
   for (let second = 0; second < 3600; second++)
-    loads.heard(second * 1000, { slots: [{ groupId: 7, commands: 200 }] });
+    loads.record(second * 1000, { slots: [{ groupId: 7, commands: 200 }] });
   const endMs = 3_600_000;
-  assert.ok(Math.abs(loads.of(7, endMs) - 200) < 2);
+  assert.ok(Math.abs(loads.rate(7, endMs) - 200) < 2);
   loads.hold(endMs);
-  loads.heard(endMs, { slots: [{ groupId: 8, commands: 1_000_000 }] });
-  assert.deepEqual([Math.round(loads.of(7, 2 * endMs) / 10), loads.of(8, endMs)], [20, 0]);
+  loads.record(endMs, { slots: [{ groupId: 8, commands: 1_000_000 }] });
+  assert.deepEqual([Math.round(loads.rate(7, 2 * endMs) / 10), loads.rate(8, endMs)], [20, 0]);
   loads.release();
-  assert.ok(loads.of(8, endMs) > 3000);
-  assert.ok(loads.of(7, 2 * endMs) < 1);
+  assert.ok(loads.rate(8, endMs) > 3000);
+  assert.ok(loads.rate(7, 2 * endMs) < 1);
 });
 
 test('a load lasts that is there for minutes, not one that is heavy and over', () => {
-  const loads = new LastingLoads();
+  const loads = new SustainedLoads();
   const hear = (fromMinute: number, toMinute: number, commands: (groupId: number) => number): void => {
     const slots = [7, 8].map((groupId) => ({ groupId, commands: commands(groupId) }));
     for (let second = fromMinute * 60; second < toMinute * 60; second++)
-      loads.heard(second * 1000, { slots });
+      loads.record(second * 1000, { slots });
   };
   const seen = (minute: number): readonly number[] =>
-    [7, 8].map((groupId) => loads.of(groupId, minute * 60_000));
+    [7, 8].map((groupId) => loads.rate(groupId, minute * 60_000));
   hear(100, 104, () => 50_000);
   assert.deepEqual(seen(104), [0, 0], 'an import of four minutes');
   hear(104, 110, (groupId) => (groupId === 7 ? 200 : 0));

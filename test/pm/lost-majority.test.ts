@@ -7,9 +7,9 @@ import { test } from 'node:test';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import type { GroupMember, ReplicaReport } from '../../src/cluster/topology.js';
 import { PmError } from '../../src/pm/errors.js';
-import { firstCluster, type State } from '../../src/pm/model.js';
-import type { CopiesView } from '../../src/pm/replicas/quorum.js';
-import { recoveryOf } from '../../src/pm/replicas/unsafe-recovery.js';
+import { initialClusterRecord, type State } from '../../src/pm/model.js';
+import type { ReplicasView } from '../../src/pm/replicas/quorum.js';
+import { planUnsafeRecovery } from '../../src/pm/replicas/unsafe-recovery.js';
 
 const GROUP = 7;
 
@@ -19,7 +19,7 @@ function stateOf(nodes: number, featureLevel = FEATURE_LEVEL): State {
   const groups = [{ groupId: GROUP, birthNodeIds: ids }];
   const table = { tableId: 0, name: 'default', slots: 1, replicas: nodes, mode: 'quorum', groups } as const;
   return {
-    cluster: firstCluster('c'),
+    cluster: initialClusterRecord('c'),
     nodes: ids.map((nodeId) => ({
       ...{ nodeId, name: `node-${nodeId}`, registrationKey: `${nodeId}`, featureLevel },
       ...places,
@@ -39,13 +39,13 @@ interface Copy {
 }
 
 /** By node, from 1 on. */
-function viewOf(copies: readonly Copy[]): CopiesView {
+function viewOf(copies: readonly Copy[]): ReplicasView {
   const of = (nodeId: number): Copy | undefined => copies[nodeId - 1];
   return {
     isAlive: (nodeId) => of(nodeId)?.alive === true,
     leaderOf: () => undefined,
-    damageOf: () => undefined,
-    holdersOf: () => copies.map((_, at) => at + 1),
+    getCorruption: () => undefined,
+    nodesWithReplica: () => copies.map((_, at) => at + 1),
     replicaOf: (nodeId): ReplicaReport | undefined => {
       const copy = of(nodeId);
       if (copy === undefined) return undefined;
@@ -58,9 +58,9 @@ function viewOf(copies: readonly Copy[]): CopiesView {
   };
 }
 
-function refused(state: State, view: CopiesView, message: RegExp): void {
+function rejected(state: State, view: ReplicasView, message: RegExp): void {
   assert.throws(
-    () => recoveryOf(state, 'default', 0, view),
+    () => planUnsafeRecovery(state, 'default', 0, view),
     (error) =>
       error instanceof PmError && error.code === 'FAILED_PRECONDITION' && message.test(error.message),
   );
@@ -76,7 +76,7 @@ test('the freshest of those left goes on: by the term of its last entry, then by
     { alive: false, last: [4, 850] },
     { alive: false, last: [4, 850] },
   ]);
-  const { change, survivorNodeId, text } = recoveryOf(stateOf(5), 'default', 0, view);
+  const { change, survivorNodeId, text } = planUnsafeRecovery(stateOf(5), 'default', 0, view);
   assert.equal(survivorNodeId, 2);
   assert.match(text, /slot 0 of default: node 2 \(node-2\) goes on alone; at least 12 log entries/);
   const [group] = change.putTable!.groups;
@@ -90,15 +90,15 @@ test('the freshest of those left goes on: by the term of its last entry, then by
 test('the copy that was to go on is lost before it leads: a voter that is left can not lead by itself, and goes on instead', () => {
   const voters = [member(1), member(2), member(3)];
   const configuration = { voters, learners: [member(4, 1)], joint: false };
-  const left = (...alive: readonly number[]): CopiesView => {
+  const left = (...alive: readonly number[]): ReplicasView => {
     const view = viewOf([1, 2, 3, 4].map((id) => ({ alive: alive.includes(id), last: [4, id], voters })));
     return { ...view, replicaOf: (id) => ({ ...view.replicaOf(id, GROUP)!, configuration }) };
   };
   const before = stateOf(4);
-  const { change, survivorNodeId } = recoveryOf(before, 'default', 0, left(3, 4));
+  const { change, survivorNodeId } = planUnsafeRecovery(before, 'default', 0, left(3, 4));
   assert.equal(survivorNodeId, 4);
   const state = { ...before, tables: [change.putTable!] };
-  assert.equal(recoveryOf(state, 'default', 0, left(3)).survivorNodeId, 3);
+  assert.equal(planUnsafeRecovery(state, 'default', 0, left(3)).survivorNodeId, 3);
 });
 
 test('the last leader says who voted, whoever is desired since', () => {
@@ -108,7 +108,7 @@ test('the last leader says who voted, whoever is desired since', () => {
     { alive: false, last: [2, 10], voters },
     { alive: false, last: [2, 10] },
   ]);
-  const [group] = recoveryOf(stateOf(3), 'default', 0, view).change.putTable!.groups;
+  const [group] = planUnsafeRecovery(stateOf(3), 'default', 0, view).change.putTable!.groups;
   assert.deepEqual(group!.recovery?.survivor, member(1, 4));
   assert.deepEqual(group!.recovery?.givenUp, [member(2, 5), member(3, 6)]);
 });
@@ -126,7 +126,7 @@ test('what the copies say counts, and not who is desired: of those nobody may ev
   const voters = [member(1), member(2), member(3)];
   const view = viewOf([{ alive: true, last: [2, 10], voters }]);
   const isAlive = (nodeId: number): boolean => [1, 4, 5].includes(nodeId);
-  const [group] = recoveryOf(state, 'default', 0, { ...view, isAlive }).change.putTable!.groups;
+  const [group] = planUnsafeRecovery(state, 'default', 0, { ...view, isAlive }).change.putTable!.groups;
   assert.deepEqual(group!.recovery, { survivor: member(1), givenUp: [member(2), member(3)] });
 });
 
@@ -143,7 +143,7 @@ test('a copy that was being made may be all that is left', () => {
     const report = view.replicaOf(nodeId, GROUP);
     return report && { ...report, configuration, ...(nodeId === 4 && { role: 'learner' }) };
   };
-  const { survivorNodeId } = recoveryOf(stateOf(4), 'default', 0, { ...view, replicaOf });
+  const { survivorNodeId } = planUnsafeRecovery(stateOf(4), 'default', 0, { ...view, replicaOf });
   assert.equal(survivorNodeId, 4);
 });
 
@@ -158,7 +158,7 @@ test('in the middle of a change of voters a majority of those before is needed, 
   const lost: Copy = { alive: false, last: [2, 10] };
   const view = viewOf([alive, lost, lost, alive, alive]);
   const replicaOf = (nodeId: number): ReplicaReport => ({ ...view.replicaOf(nodeId, GROUP)!, configuration });
-  const { recovery } = recoveryOf(stateOf(5), 'default', 0, { ...view, replicaOf }).change.putTable!
+  const { recovery } = planUnsafeRecovery(stateOf(5), 'default', 0, { ...view, replicaOf }).change.putTable!
     .groups[0]!;
   assert.deepEqual(recovery?.givenUp, [member(2), member(3)]);
 });
@@ -166,7 +166,7 @@ test('in the middle of a change of voters a majority of those before is needed, 
 test('a slot that may come back by itself, or of which nothing is left, is refused', () => {
   const alive: Copy = { alive: true, last: [1, 1] };
   const lost: Copy = { alive: false, last: [1, 1] };
-  refused(stateOf(3), viewOf([alive, alive, lost]), /has a majority, 2 of 3 copies/);
-  refused(stateOf(3), viewOf([lost, lost, lost]), /no copy left on a node that lives/);
-  refused(stateOf(3, 1), viewOf([alive, lost, lost]), /node 1 \(node-1\) needs to be upgraded first/);
+  rejected(stateOf(3), viewOf([alive, alive, lost]), /has a majority, 2 of 3 copies/);
+  rejected(stateOf(3), viewOf([lost, lost, lost]), /no copy left on a node that lives/);
+  rejected(stateOf(3, 1), viewOf([alive, lost, lost]), /node 1 \(node-1\) needs to be upgraded first/);
 });

@@ -18,7 +18,7 @@ async function threeNodes(world: World, pm: WorldPm): Promise<readonly WorldNode
   return nodes;
 }
 
-function refusal(code: string, message: RegExp): (error: unknown) => boolean {
+function rejection(code: string, message: RegExp): (error: unknown) => boolean {
   return (error) => {
     assert.ok(error instanceof PmError, String(error));
     assert.equal(error.code, code);
@@ -84,9 +84,9 @@ test('a node of another cluster, or with an id that is not its own, is refused',
     });
   await assert.rejects(
     register('a', nodeId, 'elsewhere'),
-    refusal('FAILED_PRECONDITION', /belongs to cluster elsewhere/),
+    rejection('FAILED_PRECONDITION', /belongs to cluster elsewhere/),
   );
-  await assert.rejects(register('b', nodeId, clusterId), refusal('FAILED_PRECONDITION', /not known here/));
+  await assert.rejects(register('b', nodeId, clusterId), rejection('FAILED_PRECONDITION', /not known here/));
   assert.equal(pm.manager.state().nodes.length, 1);
 });
 
@@ -162,7 +162,7 @@ test('the answer of the store lost: the table is found to be there, and the call
   const world = new World();
   const pm = await world.pm();
   await threeNodes(world, pm);
-  pm.store.loseNextAnswer();
+  pm.store.loseNextReply();
   const state = await world.clock.settle(pm.manager.createTable(WISH));
   assert.ok(state.tables.some((table) => table.name === 'users'));
 });
@@ -175,13 +175,16 @@ test('the answer of the store lost, and the next PM writes before it is read bac
   const { store } = first;
   const list = store.list.bind(store);
   store.list = (prefix) => pause(store.env, 10_000).then(() => list(prefix));
-  store.loseNextAnswer();
-  const refused = assert.rejects(first.manager.createTable(WISH), refusal('UNAVAILABLE', /outcome unknown/));
+  store.loseNextReply();
+  const rejected = assert.rejects(
+    first.manager.createTable(WISH),
+    rejection('UNAVAILABLE', /outcome unknown/),
+  );
   await world.clock.pass(100);
   await world.clock.settle(first.leadership.resign());
   await world.clock.pass(1000);
   await world.register(next, 'd');
-  await world.clock.settle(refused);
+  await world.clock.settle(rejected);
   assert.ok(next.manager.state().tables.some(({ name }) => name === WISH.name));
 });
 
@@ -191,13 +194,13 @@ test('the store out of reach: writes say that the outcome is unknown, reads and 
   const [node] = await threeNodes(world, pm);
   pm.store.setReachable(false);
   const creating = pm.manager.createTable(WISH);
-  await assert.rejects(world.clock.settle(creating), refusal('UNAVAILABLE', /outcome unknown/));
+  await assert.rejects(world.clock.settle(creating), rejection('UNAVAILABLE', /outcome unknown/));
   assert.equal(pm.manager.state().tables[0]?.name, 'default');
   await world.clock.pass(5000);
   assert.equal(node!.ended, undefined);
   await assert.rejects(
     world.clock.settle(pm.manager.createTable(WISH)),
-    refusal('UNAVAILABLE', /nothing was changed|no node/),
+    rejection('UNAVAILABLE', /nothing was changed|no node/),
   );
   pm.store.setReachable(true);
   await world.clock.pass(2000);
@@ -216,7 +219,7 @@ test('a PM paused past its lease still believes to lead, and cannot write', asyn
   stale.leadership.fence = () => fence;
   await assert.rejects(
     world.clock.settle(stale.manager.createTable(WISH)),
-    refusal('UNAVAILABLE', /nothing was changed/),
+    rejection('UNAVAILABLE', /nothing was changed/),
   );
   await world.clock.pass(100);
   assert.deepEqual(next.manager.state(), before);
@@ -244,9 +247,9 @@ test('a PM that lags behind and does not lead refuses no node that registered si
   lagging.store.setReachable(false);
   const identity = await world.register(leading, 'a');
   const again = { registrationKey: registrationKey('a'), address: address('a', 7000), ...identity };
-  await assert.rejects(lagging.manager.register(again), refusal('UNAVAILABLE', /does not lead/));
+  await assert.rejects(lagging.manager.register(again), rejection('UNAVAILABLE', /does not lead/));
   const ofOtherCluster = { ...again, clusterId: 'other' };
-  await assert.rejects(lagging.manager.register(ofOtherCluster), refusal('FAILED_PRECONDITION', /other/));
+  await assert.rejects(lagging.manager.register(ofOtherCluster), rejection('FAILED_PRECONDITION', /other/));
 });
 
 test('a PM that is elected and has not read the store yet waits for the nodes before it places a table', async () => {
@@ -273,14 +276,14 @@ test('tables: names, numbers and modes that cannot be are refused with what was 
   await threeNodes(world, pm);
   const create = (desired: object) => world.clock.settle(pm.manager.createTable({ ...WISH, ...desired }));
   for (const name of ['', 'Users', '12', '-a', 'a b', 'x'.repeat(65)]) {
-    await assert.rejects(create({ name }), refusal('INVALID_ARGUMENT', /^name: /));
+    await assert.rejects(create({ name }), rejection('INVALID_ARGUMENT', /^name: /));
   }
   for (const slots of [-1, 16385, 1.5])
-    await assert.rejects(create({ slots }), refusal('INVALID_ARGUMENT', /1 to 16384/));
+    await assert.rejects(create({ slots }), rejection('INVALID_ARGUMENT', /1 to 16384/));
   for (const replicas of [2, 9, -1])
-    await assert.rejects(create({ replicas }), refusal('INVALID_ARGUMENT', /1, 3, 5 or 7/));
+    await assert.rejects(create({ replicas }), rejection('INVALID_ARGUMENT', /1, 3, 5 or 7/));
   await create({});
-  await assert.rejects(create({}), refusal('ALREADY_EXISTS', /"users"/));
+  await assert.rejects(create({}), rejection('ALREADY_EXISTS', /"users"/));
 });
 
 test('a table has the mode that it was made with, and keeps it', async () => {
@@ -292,7 +295,7 @@ test('a table has the mode that it was made with, and keeps it', async () => {
   assert.equal(node!.topology.tables.find(({ name }) => name === 'quick')?.mode, 'async');
   await assert.rejects(
     create({ name: 'quick', mode: 'quorum' }),
-    refusal('ALREADY_EXISTS', /"quick" already, in async mode: a table keeps its mode for life/),
+    rejection('ALREADY_EXISTS', /"quick" already, in async mode: a table keeps its mode for life/),
   );
 });
 
@@ -309,9 +312,9 @@ test('a dropped table is gone for everybody; made again, it shares no id with it
   assert.ok(after.groups.every((group) => !former.has(group.groupId)));
   await assert.rejects(
     world.clock.settle(pm.manager.dropTable('default')),
-    refusal('FAILED_PRECONDITION', /default/),
+    rejection('FAILED_PRECONDITION', /default/),
   );
-  await assert.rejects(world.clock.settle(pm.manager.dropTable('nobody')), refusal('NOT_FOUND', /nobody/));
+  await assert.rejects(world.clock.settle(pm.manager.dropTable('nobody')), rejection('NOT_FOUND', /nobody/));
 });
 
 test('a password is stored as its hash only', async () => {
@@ -329,9 +332,9 @@ test('nodes that have seen a later epoch than the store: it was set back, and no
   pm.manager.report({ ...node!.reportOf(() => 1), epoch: 999 });
   await assert.rejects(
     world.clock.settle(pm.manager.createTable(WISH)),
-    refusal('FAILED_PRECONDITION', /older copy/),
+    rejection('FAILED_PRECONDITION', /older copy/),
   );
-  await assert.rejects(world.register(pm, 'new'), refusal('FAILED_PRECONDITION', /older copy/));
+  await assert.rejects(world.register(pm, 'new'), rejection('FAILED_PRECONDITION', /older copy/));
 });
 
 test('a newer session of a node ends the older one, whose end changes nothing any more', async () => {
@@ -422,6 +425,6 @@ test('transfer: the order goes to the leader, and the call ends when the reports
     for (const node of nodes) pm.manager.report(node.reportOf(() => 2, 2));
     await world.clock.pass(999);
   }
-  await assert.rejects(world.clock.settle(late), refusal('DEADLINE_EXCEEDED', /node 2 leads/));
-  await assert.rejects(pm.manager.transferLeader('default', 16, 2), refusal('INVALID_ARGUMENT', /0 to 15/));
+  await assert.rejects(world.clock.settle(late), rejection('DEADLINE_EXCEEDED', /node 2 leads/));
+  await assert.rejects(pm.manager.transferLeader('default', 16, 2), rejection('INVALID_ARGUMENT', /0 to 15/));
 });

@@ -17,7 +17,7 @@ storeContract('simulated store', async (context) => {
 
 test('simulated store: a lost answer belongs to a transaction that happened', async () => {
   const store = new SimMetadata(realEnv).connect(realEnv);
-  store.loseNextAnswer();
+  store.loseNextReply();
   await assert.rejects(store.txn([], [{ kind: 'put', key: 'k', value: 'v' }]), StoreError);
   assert.equal((await store.get('k'))?.value, 'v');
 });

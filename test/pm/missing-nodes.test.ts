@@ -6,7 +6,7 @@ import { MissingNodes } from '../../src/pm/nodes/missing-nodes.js';
 import { GrpcPlacementClient } from '../../src/rpc/placement/placement-client.js';
 import { loadSecurity } from '../../src/rpc/security/credentials.js';
 import { startPeerServer } from '../../src/rpc/services/peer-server.js';
-import { tellPmAddress } from '../../src/rpc/services/topology-service.js';
+import { announcePmAddress } from '../../src/rpc/services/topology-service.js';
 import { GrpcTransport } from '../../src/rpc/transport/grpc-transport.js';
 import { SimMetadata } from '../sim/sim-metadata-store.js';
 import { startTestPm } from './cluster.js';
@@ -75,7 +75,7 @@ test('a node that is told where PM is now finds it there', async (context) => {
   const { clusterId } = identity;
   const tell = (of: string): Promise<void> => {
     const port = second.address.split(':')[1];
-    return tellPmAddress(
+    return announcePmAddress(
       `127.0.0.1:${peers.port}`,
       { address: `0.0.0.0:${port}`, clusterId: of },
       security,

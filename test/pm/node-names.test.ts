@@ -1,10 +1,14 @@
 /** `drain 2` must never empty node-1: names follow no numbers, and operators take them for the same. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Meant, type Named, nodeNamed } from '../../src/pm/nodes/node-lookup.js';
+import {
+  findNodeByNameOrId,
+  type LivenessPreference,
+  type NamedNode,
+} from '../../src/pm/nodes/node-lookup.js';
 
 /** As they registered: the second machine was faster. */
-const NODES: readonly Named[] = [
+const NODES: readonly NamedNode[] = [
   { nodeId: 1, name: 'node-2' },
   { nodeId: 2, name: 'node-1' },
   { nodeId: 3, name: 'node-03' },
@@ -13,8 +17,8 @@ const NODES: readonly Named[] = [
   { nodeId: 6, name: '1' },
 ];
 
-function meant(word: string, how: Meant = 'alive', nodes = NODES): number {
-  return nodeNamed({ nodes, removedNodes: [] }, word, how, (nodeId) => nodeId !== 4).nodeId;
+function meant(word: string, how: LivenessPreference = 'alive', nodes = NODES): number {
+  return findNodeByNameOrId({ nodes, removedNodes: [] }, word, how, (nodeId) => nodeId !== 4).nodeId;
 }
 
 test('a name is taken first, a number only where no name could be meant', () => {

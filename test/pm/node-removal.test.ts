@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import { desiredMembers, desiredNodeIds } from '../../src/cluster/group-members.js';
 import type { GroupInfo, GroupMember } from '../../src/cluster/topology.js';
 import { PmError } from '../../src/pm/errors.js';
-import { tablesDesiring } from '../../src/pm/nodes/removal.js';
+import { tablesPlacedOn } from '../../src/pm/nodes/removal.js';
 import { World, type WorldNode, type WorldPm } from './world.js';
 
 interface Cluster {
@@ -64,10 +64,10 @@ async function pass(cluster: Cluster, seconds: number): Promise<void> {
 }
 
 function isDesired({ pm }: Cluster, nodeId: number): boolean {
-  return tablesDesiring(pm.manager.state(), nodeId).length > 0;
+  return tablesPlacedOn(pm.manager.state(), nodeId).length > 0;
 }
 
-function refusal(code: string, message: RegExp): (error: unknown) => boolean {
+function rejection(code: string, message: RegExp): (error: unknown) => boolean {
   return (error) => {
     assert.ok(error instanceof PmError, String(error));
     assert.equal(error.code, code);
@@ -115,25 +115,31 @@ test('a node is removed only when it is down and no slot counts on it any more',
   const cluster = await clusterOf(['a', 'b', 'c', 'd']);
   const { world, pm } = cluster;
   const { nodeChanges } = pm.manager;
-  await assert.rejects(world.clock.settle(nodeChanges.remove('b')), refusal('FAILED_PRECONDITION', /lives/));
+  await assert.rejects(
+    world.clock.settle(nodeChanges.remove('b')),
+    rejection('FAILED_PRECONDITION', /lives/),
+  );
   kill(cluster, 2);
   report(cluster);
   await assert.rejects(
     world.clock.settle(nodeChanges.remove('b')),
-    refusal('FAILED_PRECONDITION', /16 slots count on node 2 \(b\).*default\/0, .*talus node replace b/),
+    rejection('FAILED_PRECONDITION', /16 slots count on node 2 \(b\).*default\/0, .*talus node replace b/),
   );
   const before = groupsOf(cluster);
   assert.equal((await world.clock.settle(nodeChanges.replace('b', ''))).slots, 16);
   report(cluster, (group) => desiredMembers(before.find(({ groupId }) => groupId === group.groupId)!));
   await assert.rejects(
     world.clock.settle(nodeChanges.remove('2')),
-    refusal('FAILED_PRECONDITION', /16 slots count on/),
+    rejection('FAILED_PRECONDITION', /16 slots count on/),
   );
   report(cluster);
   assert.equal((await world.clock.settle(nodeChanges.remove('b'))).nodeId, 2);
   assert.deepEqual(cluster.nodes[0]!.topology.removedNodeIds, [2]);
   assert.deepEqual(risks(cluster), []);
-  await assert.rejects(world.clock.settle(nodeChanges.remove('b')), refusal('NOT_FOUND', /removed already/));
+  await assert.rejects(
+    world.clock.settle(nodeChanges.remove('b')),
+    rejection('NOT_FOUND', /removed already/),
+  );
 });
 
 test('a living node is not removed because it has not found the new PM yet', async () => {
@@ -144,14 +150,14 @@ test('a living node is not removed because it has not found the new PM yet', asy
   for (const [at, name] of ['a', 'b', 'c'].entries())
     nodes.push(await world.node(next, name, 7000 + 10 * at));
   report({ world, pm: next, nodes });
-  const refused = assert.rejects(
+  const rejected = assert.rejects(
     next.manager.nodeChanges.remove('d'),
-    refusal('FAILED_PRECONDITION', /lives/),
+    rejection('FAILED_PRECONDITION', /lives/),
   );
   await world.clock.pass(500);
   nodes.push(await world.node(next, 'd', 7030));
   report({ world, pm: next, nodes });
-  await world.clock.settle(refused);
+  await world.clock.settle(rejected);
 });
 
 test('a removed node that comes back is refused for good, also by the next PM; its address is free', async () => {
@@ -163,12 +169,12 @@ test('a removed node that comes back is refused for good, also by the next PM; i
   await world.clock.settle(pm.manager.nodeChanges.remove('b'));
   await assert.rejects(
     world.register(pm, 'b', 7010),
-    refusal('DATA_LOSS', /node 2 \(b\) was removed .* empty data-dir/),
+    rejection('DATA_LOSS', /node 2 \(b\) was removed .* empty data-dir/),
   );
   pm.crash();
   await world.clock.pass(8000);
   const next = await world.pm('pm-2:9300');
-  await assert.rejects(world.register(next, 'b', 7010), refusal('DATA_LOSS', /was removed/));
+  await assert.rejects(world.register(next, 'b', 7010), rejection('DATA_LOSS', /was removed/));
   assert.equal((await world.register(next, 'fresh', 7010)).nodeId, 5);
 });
 
@@ -185,7 +191,7 @@ test('replicas go where they can: to the node that is named, else to others; eac
   assert.ok(groupsOf(cluster).every((group) => [...desiredNodeIds(group)].sort().join() === '1,4,5'));
   await assert.rejects(
     world.clock.settle(pm.manager.nodeChanges.replace('a', 'b')),
-    refusal('FAILED_PRECONDITION', /b\) is down/),
+    rejection('FAILED_PRECONDITION', /b\) is down/),
   );
 });
 
@@ -195,7 +201,10 @@ test('without another node there is no place, and nothing is changed', async () 
   const { epoch } = cluster.pm.manager.state().cluster;
   await assert.rejects(
     cluster.world.clock.settle(cluster.pm.manager.nodeChanges.replace('b', '')),
-    refusal('FAILED_PRECONDITION', /no living node can take the replica of node 2.*start another node first/),
+    rejection(
+      'FAILED_PRECONDITION',
+      /no living node can take the replica of node 2.*start another node first/,
+    ),
   );
   assert.equal(cluster.pm.manager.state().cluster.epoch, epoch);
 });
@@ -228,8 +237,8 @@ test('of two nodes of one name the lost one is replaced by the one that lives', 
   assert.ok(groupsOf(cluster).every((group) => desiredNodeIds(group).includes(nodeId)));
   kill(cluster, 3);
   assert.throws(
-    () => pm.manager.nodeChanges.node('x', 'alive'),
-    refusal('NOT_FOUND', /there are a \(1\), b \(2\)/),
+    () => pm.manager.nodeChanges.findNode('x', 'alive'),
+    rejection('NOT_FOUND', /there are a \(1\), b \(2\)/),
   );
 });
 
@@ -243,7 +252,7 @@ test('a node that stays away has its replicas made anew by itself, but not while
   assert.ok(isDesired(cluster, 2) && isDesired(cluster, 3), 'two at once look like a network that is cut');
   await assert.rejects(
     cluster.world.clock.settle(cluster.pm.manager.nodeChanges.replace('c', '')),
-    refusal('FAILED_PRECONDITION', /1 of 3 copies: start b or c again, .* talus slot recover default/),
+    rejection('FAILED_PRECONDITION', /1 of 3 copies: start b or c again, .* talus slot recover default/),
   );
   cluster.nodes.push(await cluster.world.node(cluster.pm, 'c', 7020));
   await pass(cluster, 5);
@@ -271,7 +280,7 @@ test('a table without a machine to spare does not hold up the repair of later on
   );
   await world.clock.settle(pm.manager.createTable({ name: 'later', slots: 5, replicas: 3, mode: 'quorum' }));
   const tablesOn = (nodeId: number): readonly string[] =>
-    tablesDesiring(pm.manager.state(), nodeId).map(({ name }) => name);
+    tablesPlacedOn(pm.manager.state(), nodeId).map(({ name }) => name);
   assert.deepEqual(tablesOn(2), ['default', 'everywhere', 'later']);
   kill(cluster, 2);
   await pass(cluster, 20);

@@ -74,7 +74,7 @@ class Cluster {
   }
 }
 
-function refusal(code: string, message: RegExp): (error: unknown) => boolean {
+function rejection(code: string, message: RegExp): (error: unknown) => boolean {
   return (error) => {
     assert.ok(error instanceof PmError, String(error));
     assert.equal(error.code, code);
@@ -160,7 +160,7 @@ test('progress never runs backwards, though a node joins in the middle of it', a
   for (let second = 0; second < 60; second++) {
     if (second === 3) cluster.nodes.push(await cluster.world.node(cluster.pm, 'f', 7050));
     await cluster.pass(1);
-    left.push(manager.operations.leftOf(cluster.operations[0]!).copies);
+    left.push(manager.operations.remainingWork(cluster.operations[0]!).copies);
   }
   assert.deepEqual(
     left,
@@ -228,7 +228,7 @@ test('cancelled, a drain ends: what is on its way arrives, and the node takes co
   await clock.settle(operations.rebalance(false));
   await cluster.pass(80);
   assert.ok(cluster.counts()[0]! >= 9);
-  await assert.rejects(clock.settle(operations.cancel(99)), refusal('NOT_FOUND', /no operation 99/));
+  await assert.rejects(clock.settle(operations.cancel(99)), rejection('NOT_FOUND', /no operation 99/));
 });
 
 test('one copy is moved by hand, and what can not be is refused and says why', async () => {
@@ -241,14 +241,14 @@ test('one copy is moved by hand, and what can not be is refused and says why', a
   await cluster.pass(8);
   assert.deepEqual([...desiredNodeIds(cluster.groups[3]!)].sort(), [2, 3, 5]);
   assert.equal(cluster.operations[0]!.state, 'done');
-  await assert.rejects(move(3, 'a', 'd'), refusal('FAILED_PRECONDITION', /node 1 \(a\) has no copy/));
+  await assert.rejects(move(3, 'a', 'd'), rejection('FAILED_PRECONDITION', /node 1 \(a\) has no copy/));
   await assert.rejects(
     move(3, 'b', 'e'),
-    refusal('FAILED_PRECONDITION', /node 5 \(e\) has a copy of it already/),
+    rejection('FAILED_PRECONDITION', /node 5 \(e\) has a copy of it already/),
   );
-  await assert.rejects(move(16, 'b', 'e'), refusal('INVALID_ARGUMENT', /not one of 0 to 15/));
+  await assert.rejects(move(16, 'b', 'e'), rejection('INVALID_ARGUMENT', /not one of 0 to 15/));
   await clock.settle(operations.drain('d'));
-  await assert.rejects(move(4, 'a', 'd'), refusal('FAILED_PRECONDITION', /node 4 \(d\) is draining/));
+  await assert.rejects(move(4, 'a', 'd'), rejection('FAILED_PRECONDITION', /node 4 \(d\) is draining/));
 });
 
 test('a node whose copies have no other place is not drained', async () => {
@@ -258,7 +258,7 @@ test('a node whose copies have no other place is not drained', async () => {
   await world.clock.pass(50);
   await assert.rejects(
     world.clock.settle(pm.manager.operations.drain('a')),
-    refusal(
+    rejection(
       'FAILED_PRECONDITION',
       /16 of the copies on node 1 \(a\) have no other place.*start another node/,
     ),

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { type PlacementNode, placesOf, planPlacement } from '../../src/pm/replica-placement.js';
+import { countMachines, type PlacementNode, planPlacement } from '../../src/pm/replica-placement.js';
 
 const slots = fc.integer({ min: 1, max: 200 });
 const replicas = fc.constantFrom(1, 3, 5, 7);
@@ -106,20 +106,20 @@ test('copies never share a machine that nodes name, and its nodes share the load
 
 test('nodes that name no machine count as one each', () => {
   const [one, ...others] = nodesOf(['a', 'b', 'c', 'd']);
-  assert.equal(placesOf([one!, ...others]), 4);
+  assert.equal(countMachines([one!, ...others]), 4);
   assert.equal(
-    placesOf([{ ...one!, machine: 'm' }, ...others.map((node) => ({ ...node, machine: 'm' }))]),
+    countMachines([{ ...one!, machine: 'm' }, ...others.map((node) => ({ ...node, machine: 'm' }))]),
     1,
   );
-  assert.equal(placesOf([{ ...one!, machine: 'm' }, ...others]), 4);
+  assert.equal(countMachines([{ ...one!, machine: 'm' }, ...others]), 4);
 });
 
 test('a new table is led first by those who lead little of the others', () => {
   const nodes = nodesOf(['a', 'b', 'c']);
   const leaders = [1, 1, 1, 1, 1, 1, 2, 2, 2, 2, 2, 3, 3, 3, 3, 3];
-  const led = leaders.map((nodeId, groupId) => ({
+  const existingLeaders = leaders.map((nodeId, groupId) => ({
     ...{ groupId, tableId: 0, leaderNodeId: nodeId, targetNodeIds: [nodeId] },
   }));
-  const firsts = planPlacement({ nodes, slots: 4, replicas: 3, led }).map((set) => set[0]!);
+  const firsts = planPlacement({ nodes, slots: 4, replicas: 3, existingLeaders }).map((set) => set[0]!);
   assert.ok(spread(countBy([...leaders, ...firsts]), nodes) <= 1);
 });

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PmError } from '../../src/pm/errors.js';
 import { emptyState, type State } from '../../src/pm/model.js';
-import { type Planner, Planning } from '../../src/pm/planner-loop.js';
+import { type Planner, PlannerLoop } from '../../src/pm/planner-loop.js';
 import { invariant } from '../../src/util/assert.js';
 import { VirtualClock } from './virtual-env.js';
 
@@ -12,25 +12,26 @@ class Loop {
   readonly warnings: string[] = [];
   readonly errors: string[] = [];
   commits = 0;
-  private readonly planning: Planning;
+  private readonly planning: PlannerLoop;
 
   constructor(...nexts: readonly Planner['next'][]) {
     const { env } = this.clock.env(1);
     const log = {
       ...env.log,
       warn: (message: string) => void this.warnings.push(message),
-      error: (_message: string, fields?: object) => void this.errors.push((fields as { why: string }).why),
+      error: (_message: string, fields?: object) =>
+        void this.errors.push((fields as { reason: string }).reason),
     };
     const state = emptyState('cluster');
     const commit = async (decide: (state: State) => unknown): Promise<State> => {
       if (decide(state) !== undefined) this.commits++;
       return state;
     };
-    const planners = nexts.map((next) => ({ waiting: 'not yet', isUrgent: false, next }));
-    this.planning = new Planning(
+    const planners = nexts.map((next) => ({ failureMessage: 'not yet', isUrgent: false, next }));
+    this.planning = new PlannerLoop(
       { ...env, log },
       { state, commit },
-      { isHeard: true, check: async () => {} },
+      { hasNodeReports: true, check: async () => {} },
       planners,
     );
   }

@@ -11,10 +11,10 @@ import { systemEnv } from '../../src/runtime/system-env.js';
 
 export const realEnv: Env = systemEnv(silentLog);
 
-export async function temporaryFolder(context: TestContext): Promise<string> {
-  const folder = await mkdtemp(join(tmpdir(), 'talus-pm-'));
-  context.after(() => rm(folder, { recursive: true, force: true }));
-  return folder;
+export async function temporaryDirectory(context: TestContext): Promise<string> {
+  const directory = await mkdtemp(join(tmpdir(), 'talus-pm-'));
+  context.after(() => rm(directory, { recursive: true, force: true }));
+  return directory;
 }
 
 type Truthy<T> = Exclude<T, false | undefined | null>;

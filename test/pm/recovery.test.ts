@@ -5,9 +5,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { desiredNodeIds } from '../../src/cluster/group-members.js';
 import type { Topology } from '../../src/cluster/topology.js';
-import { newestOf, recovered } from '../../src/pm/initial-metadata.js';
-import { applyChange, decodeState, groupsOf, stateWrites } from '../../src/pm/model.js';
-import { registered } from '../../src/pm/nodes/registration.js';
+import { buildRecoveredState, newestTopology } from '../../src/pm/initial-metadata.js';
+import { allGroups, applyChange, decodeState, encodeState } from '../../src/pm/model.js';
+import { planRegistration } from '../../src/pm/nodes/registration.js';
 import { address, registrationKey, World } from './world.js';
 
 async function lostCluster(): Promise<Topology> {
@@ -22,8 +22,8 @@ async function lostCluster(): Promise<Topology> {
 
 test('what is founded anew is read back as it was written, and newer than all that nodes have heard', async () => {
   const lost = await lostCluster();
-  const state = recovered(newestOf([{ ...lost, epoch: 1, tables: [] }, lost]), 'commit', 0);
-  const records = stateWrites(state).map((write) => {
+  const state = buildRecoveredState(newestTopology([{ ...lost, epoch: 1, tables: [] }, lost]), 'commit', 0);
+  const records = encodeState(state).map((write) => {
     assert.ok(write.kind === 'put');
     return { key: write.key, value: write.value, revision: 1 };
   });
@@ -32,14 +32,14 @@ test('what is founded anew is read back as it was written, and newer than all th
   assert.equal(read.cluster.clusterId, lost.clusterId);
   assert.ok(read.cluster.epoch > lost.epoch + 1000);
   assert.deepEqual(
-    groupsOf(read).map(desiredNodeIds),
+    allGroups(read).map(desiredNodeIds),
     lost.tables.flatMap((table) => table.groups).map(desiredNodeIds),
   );
 });
 
 test('counters go on beyond what a lost PM may have given out since', async () => {
   const lost = await lostCluster();
-  const { cluster, tables } = recovered(lost, 'commit', 0);
+  const { cluster, tables } = buildRecoveredState(lost, 'commit', 0);
   assert.ok(cluster.nextNodeId > 100);
   assert.ok(cluster.nextTableId > 100, 'also beyond dropped tables');
   assert.ok(cluster.nextGroupId > 100_000);
@@ -47,16 +47,19 @@ test('counters go on beyond what a lost PM may have given out since', async () =
 });
 
 test('a node shows its key with its first registration; then no other key speaks for it', async () => {
-  const state = recovered(await lostCluster(), 'commit', 0);
+  const state = buildRecoveredState(await lostCluster(), 'commit', 0);
   const one = { registrationKey: registrationKey('a'), nodeId: 1, address: address('a', 7000) };
-  const change = registered(state, one)!;
+  const change = planRegistration(state, one)!;
   assert.equal(change.putNode!.nodeId, 1);
   const after = applyChange(state, state.cluster, change);
-  assert.equal(registered(after, one), undefined);
+  assert.equal(planRegistration(after, one), undefined);
   assert.throws(
-    () => registered(after, { ...one, registrationKey: registrationKey('other') }),
+    () => planRegistration(after, { ...one, registrationKey: registrationKey('other') }),
     /not known here/,
   );
-  const fresh = registered(after, { registrationKey: registrationKey('d'), address: address('d', 7000) })!;
+  const fresh = planRegistration(after, {
+    registrationKey: registrationKey('d'),
+    address: address('d', 7000),
+  })!;
   assert.equal(fresh.putNode!.nodeId, state.cluster.nextNodeId);
 });

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { desiredMembers } from '../../src/cluster/group-members.js';
-import type { DamagedMember, GroupInfo } from '../../src/cluster/topology.js';
+import type { CorruptMember, GroupInfo } from '../../src/cluster/topology.js';
 import { World, type WorldNode, type WorldPm } from './world.js';
 
 async function threeNodes(): Promise<{ world: World; pm: WorldPm; nodes: readonly WorldNode[] }> {
@@ -18,11 +18,11 @@ function groupsOf(pm: WorldPm): readonly GroupInfo[] {
   return pm.manager.state().tables[0]!.groups;
 }
 
-function report(pm: WorldPm, node: WorldNode, leader: number, damaged: readonly DamagedMember[] = []): void {
-  pm.manager.report({ ...node.reportOf(() => leader), damaged });
+function report(pm: WorldPm, node: WorldNode, leader: number, corrupt: readonly CorruptMember[] = []): void {
+  pm.manager.report({ ...node.reportOf(() => leader), damaged: corrupt });
 }
 
-function damagedIn(pm: WorldPm, slot: number, incarnation = 0): DamagedMember {
+function corruptIn(pm: WorldPm, slot: number, incarnation = 0): CorruptMember {
   return { groupId: groupsOf(pm)[slot]!.groupId, incarnation, why: 'a page of zeros' };
 }
 
@@ -30,11 +30,11 @@ test('on the same node, as the next incarnation; only the group concerned; told 
   const { world, pm, nodes } = await threeNodes();
   const before = groupsOf(pm);
   for (const node of nodes) report(pm, node, 1);
-  report(pm, nodes[1]!, 1, [damagedIn(pm, 3)]);
+  report(pm, nodes[1]!, 1, [corruptIn(pm, 3)]);
   await world.clock.pass(100);
   const after = groupsOf(pm);
-  const wished = desiredMembers(after[3]!).map(({ nodeId, incarnation }) => `${nodeId}.${incarnation}`);
-  assert.deepEqual(wished.sort(), ['1.0', '2.1', '3.0']);
+  const desired = desiredMembers(after[3]!).map(({ nodeId, incarnation }) => `${nodeId}.${incarnation}`);
+  assert.deepEqual(desired.sort(), ['1.0', '2.1', '3.0']);
   assert.deepEqual(
     after
       .filter((group, slot) => JSON.stringify(group) !== JSON.stringify(before[slot]))
@@ -43,10 +43,10 @@ test('on the same node, as the next incarnation; only the group concerned; told 
   );
   assert.deepEqual(nodes[0]!.topology.tables[0]!.groups[3], after[3]);
   const { epoch } = pm.manager.state().cluster;
-  report(pm, nodes[1]!, 1, [damagedIn(pm, 3)]);
+  report(pm, nodes[1]!, 1, [corruptIn(pm, 3)]);
   await world.clock.pass(100);
   assert.equal(pm.manager.state().cluster.epoch, epoch, 'what is not wished any more needs no other');
-  report(pm, nodes[1]!, 1, [damagedIn(pm, 3, 1)]);
+  report(pm, nodes[1]!, 1, [corruptIn(pm, 3, 1)]);
   await world.clock.pass(100);
   assert.deepEqual(
     desiredMembers(groupsOf(pm)[3]!).find(({ nodeId }) => nodeId === 2),
@@ -62,18 +62,18 @@ test('not without a leader, not where the leader itself is damaged, not where th
     assert.equal(pm.manager.state().cluster.epoch, epoch, what);
   };
   for (const node of nodes) report(pm, node, 0);
-  report(pm, nodes[1]!, 0, [damagedIn(pm, 0)]);
+  report(pm, nodes[1]!, 0, [corruptIn(pm, 0)]);
   await unchanged('no leader');
   for (const node of nodes) report(pm, node, 2);
-  report(pm, nodes[1]!, 2, [damagedIn(pm, 0)]);
+  report(pm, nodes[1]!, 2, [corruptIn(pm, 0)]);
   await unchanged('its own leader');
   report(pm, nodes[0]!, 1);
-  report(pm, nodes[2]!, 1, [damagedIn(pm, 0)]);
-  report(pm, nodes[1]!, 1, [damagedIn(pm, 0)]);
+  report(pm, nodes[2]!, 1, [corruptIn(pm, 0)]);
+  report(pm, nodes[1]!, 1, [corruptIn(pm, 0)]);
   await unchanged('two of three are damaged');
   report(pm, nodes[2]!, 1);
   pm.manager.closeSession(nodes[2]!);
-  report(pm, nodes[1]!, 1, [damagedIn(pm, 0)]);
+  report(pm, nodes[1]!, 1, [corruptIn(pm, 0)]);
   await unchanged('the third one is away');
 });
 

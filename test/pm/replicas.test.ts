@@ -33,7 +33,7 @@ function leaderOf(pm: WorldPm, groupId: number): number {
   return groupsOf(pm).find((group) => group.groupId === groupId)!.birthNodeIds[0]!;
 }
 
-function refusal(code: string, message: RegExp): (error: unknown) => boolean {
+function rejection(code: string, message: RegExp): (error: unknown) => boolean {
   return (error) => {
     assert.ok(error instanceof PmError, String(error));
     assert.equal(error.code, code);
@@ -75,13 +75,13 @@ test('whatever is wished in whatever order, no member is ever wished again after
     const before = groupsOf(pm);
     await world.clock.settle(pm.manager.setReplicas('default', replicas));
     groupsOf(pm).forEach((group, slot) => {
-      const wished = desiredMembers(group);
-      assert.equal(new Set(wished.map(({ nodeId }) => nodeId)).size, replicas);
+      const desired = desiredMembers(group);
+      assert.equal(new Set(desired.map(({ nodeId }) => nodeId)).size, replicas);
       const gone = desiredMembers(before[slot]!).filter(
-        (old) => !wished.some((member) => sameMember(member, old)),
+        (old) => !desired.some((member) => sameMember(member, old)),
       );
       past[slot]!.push(...gone);
-      assert.ok(!past[slot]!.some((old) => wished.some((member) => sameMember(member, old))));
+      assert.ok(!past[slot]!.some((old) => desired.some((member) => sameMember(member, old))));
     });
     await world.clock.pass(10);
     reportAll(pm, nodes);
@@ -106,10 +106,10 @@ test('what cannot be is refused with what was expected', async () => {
   const desired = (name: string, replicas: number) =>
     world.clock.settle(pm.manager.setReplicas(name, replicas));
   for (const replicas of [0, 2, 4, 9, -3, 1.5])
-    await assert.rejects(desired('default', replicas), refusal('INVALID_ARGUMENT', /1, 3, 5 or 7/));
-  await assert.rejects(desired('nobody', 3), refusal('NOT_FOUND', /"nobody"/));
+    await assert.rejects(desired('default', replicas), rejection('INVALID_ARGUMENT', /1, 3, 5 or 7/));
+  await assert.rejects(desired('nobody', 3), rejection('NOT_FOUND', /"nobody"/));
   pm.manager.report({ ...nodes[1]!.reportOf(() => 1), epoch: 999 });
-  await assert.rejects(desired('default', 1), refusal('FAILED_PRECONDITION', /older copy/));
+  await assert.rejects(desired('default', 1), rejection('FAILED_PRECONDITION', /older copy/));
 });
 
 test('more than there are machines for: as many as there are, and the rest is kept in mind', async () => {
@@ -193,6 +193,6 @@ test('leaders are not spread among members on their way; nor handed to one that 
   )!;
   await assert.rejects(
     pm.manager.transferLeader('default', slot, goes),
-    refusal('FAILED_PRECONDITION', /about to lose its replica/),
+    rejection('FAILED_PRECONDITION', /about to lose its replica/),
   );
 });

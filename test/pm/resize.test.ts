@@ -27,9 +27,9 @@ function resized(
   nodes: readonly ResizeNode[],
   sets: readonly (readonly number[])[],
   replicas: number,
-  absent: readonly number[] = [],
+  nonVoters: readonly number[] = [],
 ): readonly (readonly number[])[] {
-  return planResize({ nodes, sets: sets.map((nodeIds) => ({ nodeIds, absent })), replicas });
+  return planResize({ nodes, sets: sets.map((nodeIds) => ({ nodeIds, nonVoters })), replicas });
 }
 
 function spread(sets: readonly (readonly number[])[], nodes: readonly ResizeNode[]): number {

@@ -19,7 +19,7 @@ const NAMES = ['node-1', 'node-2', 'node-3'];
 // For the web, and not for a cluster's own connections: everything below would fail if they went there.
 process.env.http_proxy = 'http://127.0.0.1:1';
 
-function refusal(code: string, message: RegExp): (error: unknown) => boolean {
+function rejection(code: string, message: RegExp): (error: unknown) => boolean {
   return (error) => {
     assert.ok(error instanceof AdminError, String(error));
     assert.equal(error.code, code);
@@ -71,10 +71,10 @@ test('tables by the admin API: made, listed, protected by a hash, dropped, refus
   await eventually('slots led', async () =>
     (await pm.admin.listSlots('users')).every((slot) => slot.leaderNodeId > 0),
   );
-  await assert.rejects(pm.admin.createTable({ name: 'users' }), refusal('ALREADY_EXISTS', /"users"/));
+  await assert.rejects(pm.admin.createTable({ name: 'users' }), rejection('ALREADY_EXISTS', /"users"/));
   await assert.rejects(
     pm.admin.createTable({ name: 'x', replicas: 2 }),
-    refusal('INVALID_ARGUMENT', /replicas/),
+    rejection('INVALID_ARGUMENT', /replicas/),
   );
   const quick = await pm.admin.createTable({ name: 'quick', mode: 'TABLE_MODE_ASYNC' });
   assert.equal(quick.mode, 'TABLE_MODE_ASYNC');
@@ -83,7 +83,7 @@ test('tables by the admin API: made, listed, protected by a hash, dropped, refus
   );
   assert.equal(toldMode.mode, 'async');
   await pm.admin.dropTable('quick');
-  await assert.rejects(pm.admin.listSlots('nobody'), refusal('NOT_FOUND', /nobody/));
+  await assert.rejects(pm.admin.listSlots('nobody'), rejection('NOT_FOUND', /nobody/));
   await pm.admin.dropTable('users');
   await eventually('dropped', () => nodes[1]!.topology!.tables.length === 1);
 });
@@ -123,11 +123,11 @@ test('replicas by the admin API: the wish, what the leaders say there is, and re
   );
   await assert.rejects(
     pm.admin.updateTable({ name: 'default', replicas: 4 }),
-    refusal('INVALID_ARGUMENT', /^replicas: 4 is not valid, expected 1, 3, 5 or 7/),
+    rejection('INVALID_ARGUMENT', /^replicas: 4 is not valid, expected 1, 3, 5 or 7/),
   );
   const more = await pm.admin.updateTable({ name: 'default', replicas: 7 });
   assert.deepEqual([more.replicas, more.replicasWanted], [5, 7]);
-  await assert.rejects(pm.admin.updateTable({ name: 'no', replicas: 3 }), refusal('NOT_FOUND', /"no"/));
+  await assert.rejects(pm.admin.updateTable({ name: 'no', replicas: 3 }), rejection('NOT_FOUND', /"no"/));
 });
 
 test('two PMs: the follower sends nodes and forwards calls to the leader, and takes over when it goes', async (context) => {
@@ -191,7 +191,7 @@ test('a cluster token is asked of nodes always, and of admin calls when the sett
   assert.deepEqual(stranger.events, []);
   const open = new AdminClient({ addresses: [pm.address], security: loadSecurity({}), env: realEnv });
   context.after(() => open.close());
-  await assert.rejects(open.listNodes(), refusal('UNAUTHENTICATED', /token/));
+  await assert.rejects(open.listNodes(), rejection('UNAUTHENTICATED', /token/));
 });
 
 test('admin calls need no token on loopback unless asked for', async (context) => {
@@ -259,7 +259,10 @@ test('not ready, with the reason, while the metadata has never been read', async
   assert.equal(response.status, 503);
   const reasons = ['metadata not read yet', 'the metadata store does not answer'];
   assert.deepEqual(await response.json(), { status: 'unavailable', reasons });
-  await assert.rejects(pm.admin.listTables(), refusal('UNAVAILABLE', /^the metadata store does not answer$/));
+  await assert.rejects(
+    pm.admin.listTables(),
+    rejection('UNAVAILABLE', /^the metadata store does not answer$/),
+  );
 });
 
 test('a store that is away is named by status, by /readyz and by each change that fails', async (context) => {
@@ -278,7 +281,7 @@ test('a store that is away is named by status, by /readyz and by each change tha
   });
   await assert.rejects(
     pm.admin.dropUser('x'),
-    refusal('UNAVAILABLE', /^nothing was changed: the metadata store does not answer$/),
+    rejection('UNAVAILABLE', /^nothing was changed: the metadata store does not answer$/),
   );
   store.setReachable(true);
   await eventually(

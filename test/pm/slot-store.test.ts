@@ -41,7 +41,7 @@ after(async () => {
 async function machine(leads: boolean): Promise<SimMachine> {
   return eventually('a leader', () => {
     const isLed = world.replicasOf(groupId).some((slot) => slot.isLeader);
-    return isLed && world.machines.find(({ node }) => node!.manager.ledTerm > 0 === leads);
+    return isLed && world.machines.find(({ node }) => node!.manager.leaderTerm > 0 === leads);
   });
 }
 
@@ -63,7 +63,7 @@ test('a follower tells each change, too, and refuses to write', async () => {
   await eventually('all changes', () => seen.at(-1) === 'gone');
   assert.deepEqual(seen, ['1', '2', '3', 'gone']);
   // A lasting refusal would reach a starting node as FAILED_PRECONDITION, which means that its data folder is refused.
-  const isPassing = (error: unknown): boolean => error instanceof StoreError && !error.isRefusal;
+  const isPassing = (error: unknown): boolean => error instanceof StoreError && !error.isRejection;
   await assert.rejects(follower.txn([], [{ kind: 'put', key: 'seen/key', value: 'no' }]), isPassing);
   assert.equal(await follower.get('seen/key'), undefined);
 });
@@ -84,7 +84,7 @@ test('leadership goes with the slot, and the fence of the one before ends', asyn
     return () => fence;
   });
   const old = await eventually('the first is elected', fences[0]!);
-  before.node!.replicas.get(groupId)!.transferTo(next.nodeId);
+  before.node!.replicas.get(groupId)!.transferLeadershipTo(next.nodeId);
   const fence = await eventually('the second is elected', fences[1]!);
   await eventually('the first has heard', () => events.includes(`${before.number} leads no more`));
   const store = stores.get(next)!;

@@ -6,8 +6,8 @@ import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import { desiredMembers } from '../../src/cluster/group-members.js';
 import type { ReplicaReport, TableInfo } from '../../src/cluster/topology.js';
 import { PmError } from '../../src/pm/errors.js';
-import type { GrowthLimits } from '../../src/pm/slots/auto-split.js';
-import { type Interval, joined, textOf } from '../../src/slot/model/position.js';
+import type { AutoSplitLimits } from '../../src/pm/slots/auto-split.js';
+import { formatInterval, type Interval, joinIntervals } from '../../src/slot/model/position.js';
 import { intervalOf, intervalOfGroup, isByRange } from '../../src/slot/model/table-layout.js';
 import { World, type WorldNode, type WorldPm } from './world.js';
 
@@ -21,7 +21,7 @@ class Cluster {
   tableBytes = 0;
   names = 0;
 
-  static async start(growth?: GrowthLimits): Promise<Cluster> {
+  static async start(growth?: AutoSplitLimits): Promise<Cluster> {
     const cluster = new Cluster();
     cluster.world.growth = growth;
     cluster.pm = await cluster.world.pm();
@@ -57,18 +57,18 @@ class Cluster {
     const own = table.groups.map((group, slot) => {
       return { groupId: group.groupId, interval: intervalOf(table, slot), voters: desiredMembers(group) };
     });
-    const born = cuts.map(({ groupId, sisterId }) => {
+    const born = cuts.map(({ groupId, sisterId: rightId }) => {
       const { interval, voters } = own.find((one) => one.groupId === groupId)!;
-      return { groupId: sisterId, interval, voters };
+      return { groupId: rightId, interval, voters };
     });
-    const withGuest = (groupId: number, interval: Interval): Interval => {
+    const withSource = (groupId: number, interval: Interval): Interval => {
       const merge = merges.find((one) => one.groupId === groupId);
-      return merge === undefined ? interval : joined(interval, intervalOfGroup(table, merge.guestId)!);
+      return merge === undefined ? interval : joinIntervals(interval, intervalOfGroup(table, merge.guestId)!);
     };
     return [...own, ...born].map(({ groupId, interval, voters }) => ({
       ...{ groupId, role: nodeId === 1 ? 'leader' : 'follower', leaderNodeId: 1, term: 2 },
       ...{ lastIndex: 5, commitIndex: 5, appliedIndex: 5, keys: 0 },
-      keysOf: textOf(withGuest(groupId, interval)),
+      keysOf: formatInterval(withSource(groupId, interval)),
       ...(isByRange(table)
         ? { bytes: this.bytesIn(interval), cutAt: this.newestName }
         : { bytes: (this.tableBytes * sizeOf(interval)) / HASH_SLOTS }),
@@ -111,14 +111,15 @@ test('a slot is not split where it has nothing to be cut, nor merged where nothi
   const cluster = await Cluster.start();
   const { operations } = cluster.pm.manager;
   const settle = <T>(work: Promise<T>): Promise<T> => cluster.world.clock.settle(work);
-  const refused = (why: RegExp) => (error: unknown) => error instanceof PmError && why.test(error.message);
+  const rejected = (reason: RegExp) => (error: unknown) =>
+    error instanceof PmError && reason.test(error.message);
   await assert.rejects(
     settle(operations.splitSlot('default', 0, { hashSlot: 1024 })),
-    refused(/no place to split/),
+    rejected(/no place to split/),
   );
-  await assert.rejects(settle(operations.splitSlot('default', 0, { key: 'k' })), refused(/at hash slots/));
-  await assert.rejects(settle(operations.mergeSlot('default', 15)), refused(/no slot of default follows/));
-  await assert.rejects(settle(operations.setSlots('default', 0)), refused(/expected 1 to 16384/));
+  await assert.rejects(settle(operations.splitSlot('default', 0, { key: 'k' })), rejected(/at hash slots/));
+  await assert.rejects(settle(operations.mergeSlot('default', 15)), rejected(/no slot of default follows/));
+  await assert.rejects(settle(operations.setSlots('default', 0)), rejected(/expected 1 to 16384/));
 });
 
 test('slots that have grown are split, up to the limit, and merged again when they are small', async () => {
@@ -175,9 +176,9 @@ test('a table by range begins with one slot, and gets another at its end each ti
 
 test('a table by range can not begin with slots: where to cut it is not known', async () => {
   const cluster = await Cluster.start();
-  const wished = { name: 'events', mode: 'quorum', by: 'range', slots: 8 } as const;
+  const desired = { name: 'events', mode: 'quorum', by: 'range', slots: 8 } as const;
   await assert.rejects(
-    cluster.world.clock.settle(cluster.pm.manager.createTable(wished)),
+    cluster.world.clock.settle(cluster.pm.manager.createTable(desired)),
     /begins with one slot/,
   );
 });
@@ -237,10 +238,11 @@ test('a slot that keeps its leader busy for half a minute is split where its use
 
 test('a slot whose keys are used together stays whole, and tells why as long as it is full', async () => {
   const cluster = await Cluster.start(BUSY);
-  const why = () => cluster.pm.manager.growth.whyWhole(cluster.table, cluster.table.groups[0]!.groupId);
+  const reason = () =>
+    cluster.pm.manager.autoSplitter.splitBlockedReason(cluster.table, cluster.table.groups[0]!.groupId);
   await work(cluster, 60, [0.95, 0.1], { at: 512, left: 60, right: 60, across: 80 });
   assert.equal(cluster.table.slots, 16);
-  assert.equal(why(), 'together');
+  assert.equal(reason(), 'together');
   await work(cluster, 40, [0.2, 0.1], { at: 512, left: 60, right: 60, across: 80 });
-  assert.equal(why(), undefined);
+  assert.equal(reason(), undefined);
 });

@@ -5,7 +5,7 @@ import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import { desiredMembers, desiredNodeIds } from '../../src/cluster/group-members.js';
 import type { GroupInfo, NodeReport } from '../../src/cluster/topology.js';
 import type { Manager } from '../../src/pm/manager.js';
-import { groupsOf } from '../../src/pm/model.js';
+import { allGroups } from '../../src/pm/model.js';
 import { World, type WorldNode } from './world.js';
 
 async function idleCluster() {
@@ -32,7 +32,7 @@ async function idleCluster() {
     async pass(seconds: number): Promise<void> {
       for (let second = 0; second < seconds; second++) {
         const leaderOf = (id: number): number =>
-          desiredNodeIds(groupsOf(manager.state()).find(({ groupId }) => groupId === id)!)[0]!;
+          desiredNodeIds(allGroups(manager.state()).find(({ groupId }) => groupId === id)!)[0]!;
         for (const node of nodes) manager.report(cluster.amend(node.reportOf(leaderOf, 1, cluster.voters)));
         await world.clock.pass(1000);
       }
@@ -88,8 +88,8 @@ for (const [name, [request, expected]] of Object.entries(REQUESTS))
 test('a rebuild is reported while it is stuck, and no longer once it is done', async () => {
   const cluster = await idleCluster();
   const [{ groupId }, nodeId] = [cluster.group(), lastMember(cluster.group())];
-  const damaged = [{ groupId, incarnation: 0, why: 'a checksum does not match' }];
-  cluster.amend = (report) => (report.nodeId === nodeId ? { ...report, damaged } : report);
+  const corrupt = [{ groupId, incarnation: 0, why: 'a checksum does not match' }];
+  cluster.amend = (report) => (report.nodeId === nodeId ? { ...report, damaged: corrupt } : report);
   await cluster.pass(70);
   assert.match(cluster.stalls(), /^table orders, slot 0: the rebuild has made no progress for 6\d s$/);
   cluster.amend = (report) => report;

@@ -19,8 +19,8 @@ export function storeContract(name: string, open: OpenStores, declare: Declare =
     assert.ok(first.kind === 'committed');
     const record = await store.get('a/1');
     assert.deepEqual(record, { key: 'a/1', value: 'one', revision: first.revision });
-    const refused = await store.txn([{ key: 'a/1', revision: 0 }], [put('a/1', 'again'), put('c', 'never')]);
-    assert.equal(refused.kind, 'conflict');
+    const rejected = await store.txn([{ key: 'a/1', revision: 0 }], [put('a/1', 'again'), put('c', 'never')]);
+    assert.equal(rejected.kind, 'conflict');
     assert.equal(await store.get('c'), undefined);
     const stale = { key: 'a/1', revision: first.revision - 1 };
     assert.equal((await store.txn([stale], [put('a/1', 'stale')])).kind, 'conflict');

@@ -8,12 +8,12 @@ import {
   type Change,
   decodeState,
   emptyState,
+  encodeChange,
+  encodeState,
   type State,
-  stateWrites,
-  writesOf,
 } from '../../src/pm/model.js';
 import type { StoreRecord, StoreWrite } from '../../src/pm/store.js';
-import { GROUPS_A_RECORD, WHOLE_SLOTS_MAX } from '../../src/pm/table-records.js';
+import { FULL_WRITE_SLOTS_MAX, GROUPS_PER_RECORD } from '../../src/pm/table-records.js';
 import { type Happening, TopologyHistory } from '../node/topology-history.js';
 import { address, World } from './world.js';
 
@@ -33,7 +33,7 @@ class Store {
   writesMax = 0;
 
   constructor(featureLevel: number) {
-    this.write(stateWrites(emptyState('c')));
+    this.write(encodeState(emptyState('c')));
     this.setLevel(featureLevel);
   }
 
@@ -51,7 +51,7 @@ class Store {
 
   commit(change: Change): void {
     const { state } = this;
-    this.write(writesOf(applyChange(state, state.cluster, change), change, this.records));
+    this.write(encodeChange(applyChange(state, state.cluster, change), change, this.records));
   }
 
   write(writes: readonly StoreWrite[]): void {
@@ -79,39 +79,39 @@ function storeWith(slots: number, level = TABLE_CHANGES_LEVEL): readonly [Store,
 }
 
 test('a table comes back as it was, in one record or in parts, and only one in parts is new to earlier versions', () => {
-  for (const slots of [1, GROUPS_A_RECORD, GROUPS_A_RECORD + 1, 16_384]) {
+  for (const slots of [1, GROUPS_PER_RECORD, GROUPS_PER_RECORD + 1, 16_384]) {
     const store = new Store(TABLE_CHANGES_LEVEL);
     store.commit({ putTable: tableOf(slots) });
     assert.deepEqual(store.state.tables, [tableOf(slots)]);
-    assert.equal(store.state.cluster.version, slots > GROUPS_A_RECORD ? 2 : 1);
+    assert.equal(store.state.cluster.version, slots > GROUPS_PER_RECORD ? 2 : 1);
     for (const { value } of store.records.values()) assert.ok(value.length < 64 * 1024);
   }
 });
 
 test('a merge that empties a part deletes it, and a part that an earlier version has left is not read', () => {
   const store = new Store(TABLE_CHANGES_LEVEL - 1);
-  store.commit({ putTable: tableOf(2 * GROUPS_A_RECORD + 1) });
+  store.commit({ putTable: tableOf(2 * GROUPS_PER_RECORD + 1) });
   const last = store.records.get('meta/groups/20/2')!;
-  store.commit({ putTable: tableOf(2 * GROUPS_A_RECORD) });
+  store.commit({ putTable: tableOf(2 * GROUPS_PER_RECORD) });
   assert.equal(store.records.has(last.key), false);
   store.records.set(last.key, last);
-  assert.deepEqual(store.state.tables, [tableOf(2 * GROUPS_A_RECORD)]);
+  assert.deepEqual(store.state.tables, [tableOf(2 * GROUPS_PER_RECORD)]);
 });
 
 test('a row that an earlier version stored beyond the last slot is not read, and the table can be written again', () => {
   const store = new Store(TABLE_CHANGES_LEVEL - 1);
-  const slots = 2 * GROUPS_A_RECORD - 1;
+  const slots = 2 * GROUPS_PER_RECORD - 1;
   store.commit({ putTable: tableOf(slots + 1) });
   const withExtraRow = store.records.get('meta/groups/20/1')!;
   store.commit({ putTable: tableOf(slots) });
   store.records.set(withExtraRow.key, withExtraRow);
   assert.deepEqual(store.state.tables, [tableOf(slots)]);
-  store.write(stateWrites(store.state));
+  store.write(encodeState(store.state));
   assert.deepEqual(store.state.tables, [tableOf(slots)]);
 });
 
 test('through splits, merges and moves another PM reads what was stored, and a dropped table leaves nothing behind', () => {
-  for (const slots of [WHOLE_SLOTS_MAX, GROUPS_A_RECORD]) {
+  for (const slots of [FULL_WRITE_SLOTS_MAX, GROUPS_PER_RECORD]) {
     const [store, history] = storeWith(slots);
     for (const most of ['split', 'merge', 'merge', 'split', 'split'] as const)
       for (let count = 0; count < 30; count++) {
@@ -120,7 +120,7 @@ test('through splits, merges and moves another PM reads what was stored, and a d
         assert.deepEqual(anew.tables, [table]);
         const hasChanges = store.tableKeys.some((key) => key.startsWith('meta/changes/'));
         assert.equal(anew.cluster.version === 5, hasChanges);
-        if (table.slots <= WHOLE_SLOTS_MAX) assert.deepEqual(store.tableKeys, ['meta/tables/0']);
+        if (table.slots <= FULL_WRITE_SLOTS_MAX) assert.deepEqual(store.tableKeys, ['meta/tables/0']);
       }
     assert.equal(store.state.cluster.version, 5);
     store.commit({ dropTableId: 0 });
@@ -146,7 +146,7 @@ test('beside a node of the release before, and in a new home, a table is stored 
   store.change(history, ['move']);
   assert.deepEqual(store.tableKeys, ['meta/changes/0/1', 'meta/tables/0']);
   const moved = new Store(TABLE_CHANGES_LEVEL);
-  moved.write(stateWrites(store.state));
+  moved.write(encodeState(store.state));
   assert.deepEqual(moved.state.tables, store.state.tables);
   store.setLevel(TABLE_CHANGES_LEVEL - 1);
   store.change(history, ['move']);
@@ -167,7 +167,7 @@ test('a missing record is named, and none is missing while a state is written re
     );
   }
   const other = new Store(TABLE_CHANGES_LEVEL);
-  for (const write of stateWrites(store.state).slice(1)) {
+  for (const write of encodeState(store.state).slice(1)) {
     other.write([write]);
     assert.ok(other.state.tables.every(({ groups }) => groups.length === 3000));
   }

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { TABLE_CHANGES_LEVEL } from '../../src/cluster/features.js';
 import type { GroupInfo, NodeInfo, TableInfo, Topology } from '../../src/cluster/topology.js';
-import { changeBetween, withChange } from '../../src/cluster/topology-change.js';
+import { applyTopologyChange, diffTopology } from '../../src/cluster/topology-change.js';
 
 const PLAIN = { noNullPrototype: true } as const;
 const small = fc.integer({ min: 1, max: 4 });
@@ -47,7 +47,7 @@ test('a topology and the change to the next one are the next one', () => {
   fc.assert(
     fc.property(topology, topology, fc.constantFrom(2, TABLE_CHANGES_LEVEL), (before, next, featureLevel) => {
       const after = { ...next, epoch: 2, featureLevel };
-      assert.deepEqual(withChange(before, changeBetween(before, after)), after);
+      assert.deepEqual(applyTopologyChange(before, diffTopology(before, after)), after);
     }),
     { numRuns: 1000 },
   );
@@ -59,7 +59,7 @@ test('a copy that moves tells of one slot, however many there are', () => {
   const before: Topology = { clusterId: 'c', epoch: 1, nodes: [], tables: [one] };
   const members = [1, 2, 4].map((nodeId) => ({ nodeId, incarnation: nodeId === 4 ? 1 : 0 }));
   const changed = groups.map((group, slot) => (slot === 7 ? { ...group, members } : { ...group }));
-  const change = changeBetween(before, { ...before, epoch: 2, tables: [{ ...one, groups: changed }] });
+  const change = diffTopology(before, { ...before, epoch: 2, tables: [{ ...one, groups: changed }] });
   assert.deepEqual(change.tables, []);
   assert.deepEqual(change.groups, [{ tableId: 0, slot: 7, group: changed[7] }]);
 });

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FEATURE_LEVEL, FIRST_LEVEL } from '../../src/cluster/features.js';
 import type { UserInfo } from '../../src/cluster/topology.js';
-import { recovered } from '../../src/pm/initial-metadata.js';
+import { buildRecoveredState } from '../../src/pm/initial-metadata.js';
 import { address, registrationKey, World } from './world.js';
 
 const user = (name: string, rules: string, tables?: readonly string[]): UserInfo => ({
@@ -42,7 +42,7 @@ test('a user reaches the nodes, is changed by who has seen it as it is, and outl
   const next = await world.pm('pm-2:9300', 1);
   await world.clock.pass(100);
   assert.deepEqual(next.manager.state().users, [second, user('default', 'off')]);
-  assert.deepEqual(recovered(next.manager.topology!, 'x', 0).users, next.manager.state().users);
+  assert.deepEqual(buildRecoveredState(next.manager.topology!, 'x', 0).users, next.manager.state().users);
   await world.clock.settle(next.manager.users.drop('default'));
   assert.deepEqual(next.manager.topology!.users, [second]);
   await assert.rejects(world.clock.settle(next.manager.users.drop('default')), /there is no user "default"/);

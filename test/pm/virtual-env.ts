@@ -26,11 +26,11 @@ export class VirtualClock {
     };
     const env: Env = {
       monotonicMs: () => this.nowMs,
-      latelyMs: () => this.nowMs,
+      cachedMonotonicMs: () => this.nowMs,
       wallMs: () => 1_700_000_000_000 + this.nowMs,
       after,
       defer: (run) => void after(0, run),
-      turnMs: () => 0,
+      loopIterationMs: () => 0,
       random: seededRandom(seed),
       log: silentLog,
     };

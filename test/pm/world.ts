@@ -15,7 +15,7 @@ import type {
 import { Leadership } from '../../src/pm/leadership.js';
 import { Manager, type ManagerOptions } from '../../src/pm/manager.js';
 import type { NodeSession } from '../../src/pm/nodes/registry.js';
-import type { GrowthLimits } from '../../src/pm/slots/auto-split.js';
+import type { AutoSplitLimits } from '../../src/pm/slots/auto-split.js';
 import { SimMetadata, type SimMetadataStore } from '../sim/sim-metadata-store.js';
 import { VirtualClock } from './virtual-env.js';
 
@@ -37,7 +37,7 @@ interface MoreOfNode {
 }
 
 /** Another store than the world's. */
-export interface OtherHome extends Pick<ManagerOptions, 'founding'> {
+export interface OtherHome extends Pick<ManagerOptions, 'initialState'> {
   readonly metadata: SimMetadata;
 }
 
@@ -46,7 +46,7 @@ export class World {
   readonly metadata = new SimMetadata(this.clock.env(1).env);
   /** Of the PMs that are started from here on. */
   replaceAfterMs = 0;
-  growth: GrowthLimits | undefined;
+  growth: AutoSplitLimits | undefined;
   private seeds = 2;
 
   /** Starts a PM, and lets it be elected. */
@@ -61,7 +61,7 @@ export class World {
     bootstrapNodes = 3,
     preferredLeader?: string,
     password?: string,
-    { metadata, founding }: OtherHome = { metadata: this.metadata },
+    { metadata, initialState }: OtherHome = { metadata: this.metadata },
   ): WorldPm {
     const { env, crash } = this.clock.env(this.seeds++);
     const store = metadata.connect(env);
@@ -76,12 +76,12 @@ export class World {
       defaultTable: { slots: 16, replicas: 3, ...(password && { password }) },
       balanceLeaders: true,
       replaceAfterMs: this.replaceAfterMs,
-      ...(this.growth && { growth: this.growth }),
+      ...(this.growth && { autoSplitLimits: this.growth }),
       preferredLeader,
-      founding,
+      initialState,
     });
-    const begin = (): Promise<void> => manager.begin();
-    const leadership = new Leadership({ store, env, address, begin, onChange: () => {} });
+    const initialize = (): Promise<void> => manager.initialize();
+    const leadership = new Leadership({ store, env, address, initialize, onChange: () => {} });
     joined.leadership = leadership;
     const stop = (): void => {
       crash();
@@ -130,8 +130,8 @@ export class WorldNode implements NodeSession {
     this.notice = text;
   }
 
-  end(why: string): void {
-    this.ended = why;
+  end(reason: string): void {
+    this.ended = reason;
   }
 
   get topology(): Topology {

@@ -21,8 +21,8 @@ export interface CaseFile {
 }
 
 /** Undefined when the folder is not there. */
-export function caseFiles(folder: string): CaseFile[] | undefined {
-  const path = join(packageRoot(), '..', 'shared', 'testdata', 'etcd-raft', folder);
+export function caseFiles(directory: string): CaseFile[] | undefined {
+  const path = join(packageRoot(), '..', 'shared', 'testdata', 'etcd-raft', directory);
   if (!existsSync(path)) return undefined;
   const names = readdirSync(path).filter((name) => name.endsWith('.txt'));
   return names
@@ -34,12 +34,12 @@ export const missingReason = 'shared/testdata/etcd-raft is not beside the checko
 
 function packageRoot(): string {
   for (
-    let folder = dirname(fileURLToPath(import.meta.url));
-    folder !== dirname(folder);
-    folder = dirname(folder)
+    let directory = dirname(fileURLToPath(import.meta.url));
+    directory !== dirname(directory);
+    directory = dirname(directory)
   ) {
-    const manifest = join(folder, 'package.json');
-    if (existsSync(manifest) && JSON.parse(readFileSync(manifest, 'utf8')).name === 'talus') return folder;
+    const manifest = join(directory, 'package.json');
+    if (existsSync(manifest) && JSON.parse(readFileSync(manifest, 'utf8')).name === 'talus') return directory;
   }
   throw new Error('the package root was not found');
 }

@@ -84,7 +84,7 @@ test('terms teach: candidates, leaders and stale senders give way', () => {
     term: 9,
     readRound: 0,
     sentAtMs: 0,
-    asleep: false,
+    quiesced: false,
   } as const;
   network.raft(1).step(reply, network.nowMs);
   assert.equal(network.raft(1).status.role, 'follower');
@@ -182,7 +182,7 @@ test('a leader without a quorum steps down, by measured time', () => {
   assert.notEqual(network.raft(1).status.role, 'leader');
   network.advance(3000);
   assert(network.leader !== undefined && network.leader.id !== 1);
-  assert(network.leader.raft.status.replacesLost);
+  assert(network.leader.raft.status.isFailover);
 });
 
 test('a leader that was blocked for longer than the time-out does not trust answers from before', () => {
@@ -190,9 +190,9 @@ test('a leader that was blocked for longer than the time-out does not trust answ
   network.elect(1);
   network.advance(200);
   network.raft(1).tick(network.nowMs + 100);
-  network.pump([1]);
+  network.scheduler([1]);
   network.deliverAll([2, 3]);
-  network.pump([2, 3]);
+  network.scheduler([2, 3]);
   network.nowMs += 5000;
   network.deliverAll([1]);
   network.raft(1).tick(network.nowMs);
@@ -208,11 +208,11 @@ test('a transfer goes to a member that caught up, past all pledges, and ends whe
   assert(!network.raft(2).transferLeadership(3, network.nowMs), 'not by a follower');
   network.propose(1, 'a');
   assert(network.raft(1).transferLeadership(2, network.nowMs));
-  assert.deepEqual(network.propose(1, 'b'), { kind: 'refused', why: 'transferring' });
+  assert.deepEqual(network.propose(1, 'b'), { kind: 'refused', reason: 'transferring' });
   network.settle();
   assert.equal(network.leader!.id, 2);
   assert.equal(network.raft(2).status.lastIndex, 3);
-  assert(!network.raft(2).status.replacesLost, 'it was asked to take over');
+  assert(!network.raft(2).status.isFailover, 'it was asked to take over');
 
   network.passes = ({ to }) => to !== 3;
   network.advance(200);

@@ -16,7 +16,7 @@ test('followers take turns while all answer, and the lease never lapses', () => 
   assert.equal(heartbeatsIn(network, 1000), 10, 'one at each beat');
   for (let step = 0; step < 200; step++) {
     network.advance(5);
-    assert(network.raft(1).leaseHolds(network.nowMs), `at ${network.nowMs}`);
+    assert(network.raft(1).hasValidLease(network.nowMs), `at ${network.nowMs}`);
   }
   assert.equal(network.leader?.id, 1);
 });
@@ -28,7 +28,7 @@ test('five take turns by two, and the lease never lapses', () => {
   assert.equal(heartbeatsIn(network, 1000), 20);
   for (let step = 0; step < 200; step++) {
     network.advance(5);
-    assert(network.raft(1).leaseHolds(network.nowMs), `at ${network.nowMs}`);
+    assert(network.raft(1).hasValidLease(network.nowMs), `at ${network.nowMs}`);
   }
 });
 
@@ -41,7 +41,7 @@ test('a follower that does not answer gives its turn to nobody: all hear every b
   assert.equal(heartbeatsIn(network, 1000), 20);
   for (let step = 0; step < 200; step++) {
     network.advance(5);
-    assert(network.raft(1).leaseHolds(network.nowMs), `at ${network.nowMs}`);
+    assert(network.raft(1).hasValidLease(network.nowMs), `at ${network.nowMs}`);
   }
   network.passes = () => true;
   network.advance(300);

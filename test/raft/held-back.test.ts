@@ -28,7 +28,7 @@ test('who waits for followers, or reads at one, has them sent at once', () => {
   const network = lately();
   network.propose(1, 'a');
   network.settle();
-  network.raft(1).hurry();
+  network.raft(1).flushAppends();
   network.settle();
   assert.equal(network.raft(1).status.commitIndex, network.raft(1).status.lastIndex);
   network.propose(1, 'b');

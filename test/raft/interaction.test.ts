@@ -47,7 +47,7 @@ class Script {
       campaign: () => this.campaign(id),
       stabilize: () => network.settle(ids.length > 0 ? ids : undefined),
       'process-ready': () => {
-        for (const member of ids) network.pumpOnce(network.member(member));
+        for (const member of ids) network.schedulerOnce(network.member(member));
       },
       'deliver-msgs': () => this.deliver(testCase, ids),
       propose: () => network.propose(id, testCase.args[1]!.key),
@@ -107,7 +107,7 @@ class Script {
   private deliver(testCase: Case, ids: readonly MemberId[]): void {
     const { network } = this;
     const dropped = (argument(testCase, 'drop') ?? []).map(Number);
-    network.pump([]);
+    network.scheduler([]);
     for (const { message } of network.wire) if (dropped.includes(message.to)) network.lose(message);
     network.wire = network.wire.filter(({ message }) => !dropped.includes(message.to));
     this.keepPledges();
@@ -127,7 +127,7 @@ class Script {
     };
     const raft = network.raft(id);
     let result = raft.proposeConfiguration(change, network.nowMs);
-    if (result.kind === 'refused' && result.why.startsWith('no entry of this term')) {
+    if (result.kind === 'refused' && result.reason.startsWith('no entry of this term')) {
       network.settle([id]);
       result = raft.proposeConfiguration(change, network.nowMs);
     }

@@ -24,7 +24,7 @@ test('a group of one commits, applies and speaks of its term only after its own 
   const network = new Network(1, { learners: [9] });
   network.diskIsFast = false;
   network.raft(1).campaign(0);
-  network.pump();
+  network.scheduler();
   assert.equal(network.raft(1).status.role, 'leader');
   assert.equal(network.raft(1).status.commitIndex, 0);
   assert.equal(network.wire.length, 0, 'a crash now could lead the same term again');
@@ -128,7 +128,7 @@ test('a crash at any save loses nothing that was acknowledged', () => {
     network.diskIsFast = false;
     for (let count = 0; count < 5; count++) {
       network.propose(1, `${count}`);
-      network.pump();
+      network.scheduler();
       network.deliverAll();
     }
     for (let count = 0; count < saves; count++) network.saveOne(network.member(1 + (count % 3)));

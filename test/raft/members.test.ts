@@ -1,7 +1,7 @@
 /** Changes of configuration, learners, removed members, snapshots. README.md says which test tells which story. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { encodeMembershipStep } from '../../src/raft/membership.js';
+import { encodeMembershipChange } from '../../src/raft/membership.js';
 import type { Entry, Message } from '../../src/raft/message.js';
 import { append, core, entry, noChange } from './core.js';
 import { Network, operationsOf, plain } from './network.js';
@@ -38,7 +38,7 @@ test('a new leader leaves a joint configuration that it inherits', () => {
   assert.equal(network.raft(1).proposeConfiguration(change, network.nowMs).kind, 'accepted');
   for (let count = 0; network.raft(2).status.configuration.votersOutgoing.length === 0; count++) {
     assert(count < 50);
-    network.pump();
+    network.scheduler();
     network.deliverAll();
   }
   network.member(1).crash();
@@ -116,7 +116,7 @@ test('those who remain need nobody who is gone once a later change is on their d
 });
 
 test('a follower saves that a change is committed, though no entry follows: after a restart it needs no member that is gone', () => {
-  const data = encodeMembershipStep({ kind: 'simple', operations: operationsOf('r3') });
+  const data = encodeMembershipChange({ kind: 'simple', operations: operationsOf('r3') });
   const follower = core({}, [entry(1, 1, 'a'), { ...entry(2, 1), kind: 'configuration', data }]);
   const hears = (commit: number) => {
     follower.step(append([], [2, 1], commit), 0);
@@ -173,7 +173,7 @@ test('a member without a vote names no leader that has fallen silent', () => {
   const learner = core({}, [], [2, 3]);
   const heartbeat: Message = {
     ...{ kind: 'heartbeat', from: 2, to: 1, term: 1 },
-    ...{ commit: 0, readRound: 0, sentAtMs: 0, sleep: false },
+    ...{ commit: 0, readRound: 0, sentAtMs: 0, quiesce: false },
   };
   learner.step(heartbeat, 0);
   assert.equal(learner.status.leader, 2);
@@ -199,9 +199,9 @@ test('a member born empty begins with a snapshot, which brings the configuration
 });
 
 test('a snapshot replaces a log that contradicts it, keeps one that continues it, and is not taken when old', () => {
-  const mark = { index: 2, term: 2, configuration: plain([1, 2, 3, 4]) };
+  const metadata = { index: 2, term: 2, configuration: plain([1, 2, 3, 4]) };
   const contradicts = core({}, [entry(1, 1), entry(2, 1), entry(3, 1)]);
-  contradicts.restored(mark);
+  contradicts.restored(metadata);
   assert.deepEqual(
     [contradicts.status.lastIndex, contradicts.status.commitIndex, contradicts.status.appliedIndex],
     [2, 2, 2],
@@ -209,11 +209,11 @@ test('a snapshot replaces a log that contradicts it, keeps one that continues it
   assert.deepEqual(contradicts.status.configuration.voters, [1, 2, 3, 4]);
 
   const continues = core({}, [entry(1, 1), entry(2, 2), entry(3, 2)]);
-  continues.restored(mark);
+  continues.restored(metadata);
   assert.deepEqual([continues.status.lastIndex, continues.status.commitIndex], [3, 2]);
 
   const raft = core({}, [entry(1, 1), entry(2, 2), entry(3, 2)]);
-  raft.step({ kind: 'snapshot', from: 2, to: 1, term: 2, mark }, 0);
+  raft.step({ kind: 'snapshot', from: 2, to: 1, term: 2, metadata }, 0);
   assert.equal(raft.status.commitIndex, 2, 'what the log holds anyway is committed, not installed');
   const reply = raft.ready()!.messagesAfterSave[0]!;
   assert(reply.kind === 'appendReply' && !reply.rejected && reply.index === 2);
@@ -259,7 +259,7 @@ test('who goes on alone keeps all that it holds, leads by its own vote, also aft
   assert.equal(network.leader, undefined, 'one of three leads nobody by itself');
   for (let looks = 0; network.leader === undefined; looks++) {
     assert(looks < 5);
-    network.raft(3).goOnAlone(network.nowMs);
+    network.raft(3).forceSingleVoter(network.nowMs);
     network.settle();
   }
   assert.deepEqual(network.raft(3).status.configuration, plain([3]));
@@ -284,7 +284,7 @@ test('a log that says already that its member went on alone is not decided by th
   for (const id of [1, 2]) network.member(id).crash();
   network.wire = [];
   for (let looks = 0; looks < 3; looks++) {
-    network.raft(3).goOnAlone(network.nowMs);
+    network.raft(3).forceSingleVoter(network.nowMs);
     network.settle();
   }
   network.join(4);
@@ -295,7 +295,7 @@ test('a log that says already that its member went on alone is not decided by th
   const again = core({ id: 3, appliedIndex: 1 }, log, [1, 2, 3]);
   const { commitIndex } = again.status;
   assert(commitIndex < log.length, "the newest entry may be another leader's to decide");
-  again.goOnAlone(0);
+  again.forceSingleVoter(0);
   assert.equal(again.status.commitIndex, commitIndex);
   for (let ready = again.ready(); ready !== undefined; ready = again.ready())
     for (const { index } of ready.committed) again.applied(index);

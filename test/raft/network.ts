@@ -12,7 +12,7 @@ import type {
   HardState,
   MemberId,
   Message,
-  SnapshotMark,
+  SnapshotMetadata,
 } from '../../src/raft/message.js';
 import { Raft } from '../../src/raft/raft.js';
 import type { RaftSettings, ReadState, Ready } from '../../src/raft/ready.js';
@@ -33,7 +33,7 @@ export const testSettings: RaftSettings = {
   commitNoticeMs: 0,
   sendEveryMs: 0,
   spareSendMs: 0,
-  placeOf: (id) => id,
+  followerRank: (id) => id,
   quiesceAfterMs: Number.POSITIVE_INFINITY,
 };
 
@@ -189,7 +189,7 @@ export class Network {
   /** Everything that is ready, saved and sent, until nothing moves. */
   settle(only?: readonly MemberId[]): void {
     for (let round = 0; round < 10_000; round++) {
-      const moved = this.pump(only);
+      const moved = this.scheduler(only);
       const delivered = this.deliverAll(only);
       if (!moved && !delivered) return;
     }
@@ -205,16 +205,16 @@ export class Network {
     }
   }
 
-  pump(only?: readonly MemberId[]): boolean {
+  scheduler(only?: readonly MemberId[]): boolean {
     let moved = false;
     for (const member of this.members.values()) {
       if (only !== undefined && !only.includes(member.id)) continue;
-      while (member.running && this.pumpOnce(member)) moved = true;
+      while (member.running && this.schedulerOnce(member)) moved = true;
     }
     return moved;
   }
 
-  pumpOnce(member: Member): boolean {
+  schedulerOnce(member: Member): boolean {
     const ready = member.raft.ready();
     if (ready === undefined) return this.diskIsFast && this.saveOne(member);
     for (const message of ready.messages) this.post(message);
@@ -227,7 +227,7 @@ export class Network {
     member.waiting.push(...ready.committed);
     if (member.applies) this.apply(member);
     for (const { to, from, bytesMax } of ready.loads) this.load(member, to, from, bytesMax);
-    for (const to of ready.snapshotsWanted) this.sendSnapshot(member, to);
+    for (const to of ready.snapshotsNeeded) this.sendSnapshot(member, to);
     return true;
   }
 
@@ -316,26 +316,30 @@ export class Network {
   private sendSnapshot(member: Member, to: MemberId): void {
     const { machine, raft } = member;
     const index = machine.appliedIndex;
-    const mark: SnapshotMark = { index, term: member.termAt(index)!, configuration: machine.configuration };
+    const metadata: SnapshotMetadata = {
+      index,
+      term: member.termAt(index)!,
+      configuration: machine.configuration,
+    };
     const copy = { ...machine, applied: [...machine.applied] };
-    this.post({ kind: 'snapshot', from: member.id, to, term: raft.status.term, mark }, copy);
+    this.post({ kind: 'snapshot', from: member.id, to, term: raft.status.term, metadata }, copy);
   }
 
   /** Atomic, after all that was on its way to the disk: the mark takes its place in the order of the binlog. */
   private install(member: Member, message: Message & { kind: 'snapshot' }, machine: StateMachine): void {
-    const { mark, from } = message;
+    const { metadata, from } = message;
     const status = member.raft.status;
-    if (status.term === message.term && mark.index > status.commitIndex) {
+    if (status.term === message.term && metadata.index > status.commitIndex) {
       while (this.saveOne(member));
-      const continues = member.termAt(mark.index) === mark.term;
+      const continues = member.termAt(metadata.index) === metadata.term;
       const keep = (entries: Entry[]): Entry[] =>
-        continues ? entries.filter((e) => e.index > mark.index) : [];
-      member.disk.compacted = { index: mark.index, term: mark.term };
+        continues ? entries.filter((e) => e.index > metadata.index) : [];
+      member.disk.compacted = { index: metadata.index, term: metadata.term };
       member.disk.entries = keep(member.disk.entries);
       member.log = keep(member.log);
       member.waiting = [];
-      member.machine = { ...machine, applied: [...machine.applied], configuration: mark.configuration };
-      member.raft.restored(mark);
+      member.machine = { ...machine, applied: [...machine.applied], configuration: metadata.configuration };
+      member.raft.restored(metadata);
     }
     const sender = this.members.get(from);
     if (sender?.running) sender.raft.snapshotReported(member.id, true);

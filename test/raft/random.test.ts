@@ -14,16 +14,16 @@ interface Read {
 
 class Life {
   readonly network: Network;
-  readonly dice: Random;
+  readonly rng: Random;
   private readonly reads = new Map<number, Read>();
   private readonly seen = new Map<number, number>();
   private proposals = 0;
   private readonly changesMembers: boolean;
   private slept = 0;
-  private wasAsleep = false;
+  private wasQuiesced = false;
 
   constructor(seed: number, options: { voters: number; lease: boolean; changesMembers: boolean }) {
-    this.dice = seededRandom(seed, 77);
+    this.rng = seededRandom(seed, 77);
     this.changesMembers = options.changesMembers;
     this.network = new Network(options.voters, {
       seed,
@@ -31,8 +31,8 @@ class Life {
         reads: options.lease ? 'lease' : 'index',
         commitNoticeMs: [0, 20][seed % 2]!,
         sendEveryMs: [0, 0, 20][seed % 3]!,
-        quiesceAfterMs: [50, 1000, Number.POSITIVE_INFINITY][this.dice.below(3)]!,
-        memoryBytesMax: this.dice.below(2) === 0 ? 300 : 1 << 20,
+        quiesceAfterMs: [50, 1000, Number.POSITIVE_INFINITY][this.rng.below(3)]!,
+        memoryBytesMax: this.rng.below(2) === 0 ? 300 : 1 << 20,
         appendBytesMax: 200,
         inflightBytesMax: 700,
       },
@@ -44,7 +44,7 @@ class Life {
   run(steps: number): void {
     for (let step = 0; step < steps; step++) {
       this.act();
-      this.network.pump();
+      this.network.scheduler();
       this.checkReads();
       this.checkLeases();
       this.countSleep();
@@ -70,12 +70,12 @@ class Life {
   }
 
   private pick<T>(items: readonly T[]): T | undefined {
-    return items[this.dice.below(Math.max(1, items.length))];
+    return items[this.rng.below(Math.max(1, items.length))];
   }
 
   private act(): void {
-    const roll = this.dice.below(1000);
-    if (this.dice.below(500) === 0) this.lull();
+    const roll = this.rng.below(1000);
+    if (this.rng.below(500) === 0) this.lull();
     else if (roll < 420) this.deliverSome();
     else if (roll < 620) this.saveSome();
     else if (roll < 720) this.tick();
@@ -93,7 +93,7 @@ class Life {
   private lull(): void {
     const { network } = this;
     network.diskIsFast = true;
-    network.advance(500 + this.dice.below(2000), 20);
+    network.advance(500 + this.rng.below(2000), 20);
     this.countSleep();
     const strikes = [
       this.propose,
@@ -103,7 +103,7 @@ class Life {
       this.breakStream,
       this.part,
     ];
-    if (this.dice.below(3) > 0) this.pick(strikes)!.call(this);
+    if (this.rng.below(3) > 0) this.pick(strikes)!.call(this);
     else {
       network.restart(this.pick(this.running)?.id ?? 1);
       network.advance(2500, 20);
@@ -112,33 +112,33 @@ class Life {
   }
 
   private deliverSome(): void {
-    const { network, dice } = this;
-    for (let count = dice.below(12); count >= 0 && network.wire.length > 0; count--) {
-      const at = dice.below(10) === 0 ? dice.below(network.wire.length) : 0;
-      const fate = dice.below(40);
+    const { network, rng } = this;
+    for (let count = rng.below(12); count >= 0 && network.wire.length > 0; count--) {
+      const at = rng.below(10) === 0 ? rng.below(network.wire.length) : 0;
+      const fate = rng.below(40);
       const packet = network.wire[at]!;
       if (fate !== 0 || network.wire.length > 400) network.wire.splice(at, 1);
       if (fate !== 1) network.deliver(packet);
       else network.lose(packet.message);
-      network.pump();
+      network.scheduler();
     }
   }
 
   private saveSome(): void {
     const member = this.pick(this.running);
     if (member === undefined) return;
-    for (let count = this.dice.below(12); count >= 0; count--) this.network.saveOne(member);
+    for (let count = this.rng.below(12); count >= 0; count--) this.network.saveOne(member);
   }
 
   private tick(): void {
-    this.network.nowMs += this.dice.below(40) === 0 ? this.dice.below(2500) : this.dice.below(40);
-    for (const { raft } of this.running) if (this.dice.below(4) > 0) raft.tick(this.network.nowMs);
+    this.network.nowMs += this.rng.below(40) === 0 ? this.rng.below(2500) : this.rng.below(40);
+    for (const { raft } of this.running) if (this.rng.below(4) > 0) raft.tick(this.network.nowMs);
   }
 
   private propose(): void {
-    const member = this.dice.below(4) > 0 ? this.network.leader : this.pick(this.running);
-    const size = this.dice.below(8) === 0 ? 300 : 10;
-    for (let count = this.dice.below(5); count >= 0; count--) {
+    const member = this.rng.below(4) > 0 ? this.network.leader : this.pick(this.running);
+    const size = this.rng.below(8) === 0 ? 300 : 10;
+    for (let count = this.rng.below(5); count >= 0; count--) {
       const text = `${++this.proposals}`.padEnd(size, '.');
       member?.raft.propose(Buffer.from(text), this.network.nowMs);
     }
@@ -156,9 +156,9 @@ class Life {
   private checkReads(): void {
     for (const member of this.network.members.values()) {
       for (let at = this.seen.get(member.id) ?? 0; at < member.reads.length; at++) {
-        const answer = member.reads[at]!;
-        const read = this.reads.get(answer.context)!;
-        if (answer.kind === 'ready') assert(answer.index >= read.atLeast, 'a stale read index');
+        const reply = member.reads[at]!;
+        const read = this.reads.get(reply.context)!;
+        if (reply.kind === 'ready') assert(reply.index >= read.atLeast, 'a stale read index');
       }
       this.seen.set(member.id, member.reads.length);
     }
@@ -167,7 +167,7 @@ class Life {
   /** Who holds the lease knows all that is committed. */
   private checkLeases(): void {
     for (const { raft, id } of this.running) {
-      if (!raft.leaseHolds(this.network.nowMs)) continue;
+      if (!raft.hasValidLease(this.network.nowMs)) continue;
       assert(
         raft.status.commitIndex >= this.network.oracle.highestCommitted,
         `member ${id} holds a stale lease`,
@@ -176,16 +176,16 @@ class Life {
   }
 
   private countSleep(): void {
-    const asleep = this.network.leader?.raft.status.asleep === true;
-    if (asleep && !this.wasAsleep) this.slept++;
-    this.wasAsleep = asleep;
+    const quiesced = this.network.leader?.raft.status.quiesced === true;
+    if (quiesced && !this.wasQuiesced) this.slept++;
+    this.wasQuiesced = quiesced;
   }
 
   private crashOrRestart(): void {
     const member = this.pick([...this.network.members.values()]);
     if (member === undefined) return;
     if (member.running) this.gone(member.id);
-    if (member.running && this.dice.below(3) === 0) {
+    if (member.running && this.rng.below(3) === 0) {
       member.crash();
       return;
     }
@@ -197,7 +197,7 @@ class Life {
   private gone(id: number): void {
     for (const { raft } of this.running) {
       if (raft.status.configuration.voters.length > 0) raft.unreachable(id, this.network.nowMs);
-      raft.suspectLeader(id, this.dice.below(500), this.network.nowMs);
+      raft.suspectLeader(id, this.rng.below(500), this.network.nowMs);
     }
   }
 
@@ -206,12 +206,12 @@ class Life {
   }
 
   private part(): void {
-    if (this.dice.below(3) > 0) {
+    if (this.rng.below(3) > 0) {
       this.network.passes = () => true;
       return;
     }
-    const cut = this.dice.below(1 << 9);
-    const sides = this.dice.below(2) === 0;
+    const cut = this.rng.below(1 << 9);
+    const sides = this.rng.below(2) === 0;
     this.network.passes = ({ from, to }) => {
       const parted = sides
         ? ((cut >> (from % 8)) & 1) !== ((cut >> (to % 8)) & 1)
@@ -225,7 +225,7 @@ class Life {
     if (member === undefined) return;
     const { compacted } = member.disk;
     const room = member.machine.appliedIndex - compacted.index;
-    if (room > 0) this.network.compact(member.id, compacted.index + 1 + this.dice.below(room));
+    if (room > 0) this.network.compact(member.id, compacted.index + 1 + this.rng.below(room));
   }
 
   private transfer(): void {
@@ -235,21 +235,21 @@ class Life {
 
   private breakStream(): void {
     const peer = this.pick([...this.network.members.keys()])!;
-    if (this.dice.below(2) === 0) this.gone(peer);
+    if (this.rng.below(2) === 0) this.gone(peer);
     this.pick(this.running)?.raft.unreachable(peer, this.network.nowMs);
-    if (this.dice.below(2) === 0) this.back(peer);
+    if (this.rng.below(2) === 0) this.back(peer);
   }
 
   private changeMembers(): void {
-    const { network, dice } = this;
+    const { network, rng } = this;
     const leader = network.leader;
     if (leader === undefined) return;
     const { voters } = leader.raft.status.configuration;
     const strangers = [1, 2, 3, 4, 5, 6].filter((id) => !voters.includes(id));
-    const add = strangers.filter(() => dice.below(3) === 0);
-    const remove = voters.filter(() => dice.below(4) === 0);
+    const add = strangers.filter(() => rng.below(3) === 0);
+    const remove = voters.filter(() => rng.below(4) === 0);
     for (const id of add) if (!network.members.has(id)) network.join(id);
-    const transition = (['auto', 'joint', 'jointExplicit'] as const)[dice.below(3)]!;
+    const transition = (['auto', 'joint', 'jointExplicit'] as const)[rng.below(3)]!;
     const change = { add, addLearners: [], remove, transition };
     leader.raft.proposeConfiguration(change, network.nowMs);
   }

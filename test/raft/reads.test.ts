@@ -22,15 +22,15 @@ test('one round of heartbeats confirms all reads that came before it, and none t
   network.sent.clear();
   const raft = network.raft(1);
   for (let context = 1; context <= 100; context++) raft.readIndex(context, network.nowMs);
-  network.pump([1]);
+  network.scheduler([1]);
   assert.equal(network.sent.get('heartbeat'), 2);
   raft.readIndex(101, network.nowMs);
-  network.pump([1]);
+  network.scheduler([1]);
   assert.equal(network.sent.get('heartbeat'), 2, 'the next round begins when this one ends');
   network.deliverAll([2]);
-  network.pump([2]);
+  network.scheduler([2]);
   network.deliverAll([1]);
-  network.pump([1]);
+  network.scheduler([1]);
   assert.equal(network.member(1).reads.length, 100);
   network.settle();
   assert.equal(network.member(1).reads.length, 101);
@@ -42,15 +42,15 @@ test('an answer to a heartbeat that was sent before the read confirms nothing', 
   network.elect(1);
   network.nowMs += 300;
   network.raft(1).tick(network.nowMs);
-  network.pump();
+  network.scheduler();
   network.deliverAll([2, 3]);
-  network.pump([2, 3]);
+  network.scheduler([2, 3]);
   network.raft(1).readIndex(1, network.nowMs);
-  network.pump([1]);
+  network.scheduler([1]);
   const early = network.wire.filter(({ message }) => message.kind === 'heartbeatReply');
   assert.equal(early.length, 2);
   for (const packet of early) network.deliver(packet);
-  network.pump([1]);
+  network.scheduler([1]);
   assert.deepEqual(network.member(1).reads, []);
   network.settle();
   assert.deepEqual(network.member(1).reads, [{ kind: 'ready', context: 1, index: 1, leased: false }]);
@@ -61,7 +61,7 @@ test('a leader that is not one any more confirms no read', () => {
   network.elect(1);
   network.passes = ({ from, to }) => from !== 1 && to !== 1;
   network.raft(1).readIndex(1, network.nowMs);
-  network.pump();
+  network.scheduler();
   network.advance(1500);
   assert.deepEqual(network.member(1).reads, [{ kind: 'refused', context: 1 }]);
 });
@@ -95,12 +95,12 @@ test('a late answer to a question of an earlier life meets no question', () => {
   const network = new Network(3);
   network.elect(1);
   network.raft(2).readIndex(1, network.nowMs);
-  network.pump([2]);
+  network.scheduler([2]);
   const asked = network.wire.find(({ message }) => message.kind === 'readIndex')!.message;
   network.restart(2);
   network.advance(200);
   network.raft(2).readIndex(1, network.nowMs);
-  network.pump([2]);
+  network.scheduler([2]);
   const again = network.wire.find(({ message }) => message.kind === 'readIndex')!.message;
   assert(asked.kind === 'readIndex' && again.kind === 'readIndex');
   assert.notEqual(asked.context, again.context);
@@ -137,8 +137,8 @@ test('the lease counts from the sending of the heartbeat, less the margin', () =
   network.advance(100);
   const raft = network.raft(1);
   const sentAtMs = network.nowMs;
-  assert(raft.leaseHolds(sentAtMs + 269));
-  assert(!raft.leaseHolds(sentAtMs + 270));
+  assert(raft.hasValidLease(sentAtMs + 269));
+  assert(!raft.hasValidLease(sentAtMs + 270));
   raft.readIndex(1, sentAtMs + 200);
   assert.deepEqual(
     raft.ready()!.reads,
@@ -152,22 +152,22 @@ test('a heartbeat answered late by a slow wire gives no lease', () => {
   network.elect(1);
   network.nowMs += 150;
   network.raft(1).tick(network.nowMs);
-  network.pump();
+  network.scheduler();
   network.deliverAll([2, 3]);
-  network.pump([2, 3]);
+  network.scheduler([2, 3]);
   network.nowMs += 400;
   network.deliverAll([1]);
-  assert(!network.raft(1).leaseHolds(network.nowMs));
+  assert(!network.raft(1).hasValidLease(network.nowMs));
 });
 
 test('a lease given up for a transfer does not come back in that term', () => {
   const network = new Network(3, { settings: { reads: 'lease' } });
   network.elect(1);
   network.advance(200);
-  assert(network.raft(1).leaseHolds(network.nowMs));
+  assert(network.raft(1).hasValidLease(network.nowMs));
   network.passes = ({ kind }) => kind !== 'timeoutNow';
   assert(network.raft(1).transferLeadership(2, network.nowMs));
   network.advance(1500);
   assert.equal(network.raft(1).status.role, 'leader');
-  assert(!network.raft(1).leaseHolds(network.nowMs), 'the word to campaign may still arrive');
+  assert(!network.raft(1).hasValidLease(network.nowMs), 'the word to campaign may still arrive');
 });

@@ -61,7 +61,7 @@ test('appends are sent ahead within a window of bytes, and answers let more go',
   const network = new Network(2, { settings: { inflightBytesMax: 1000, appendBytesMax: 200 } });
   network.elect(1);
   for (let count = 0; count < 50; count++) network.propose(1, 'x'.repeat(100));
-  network.pump([1]);
+  network.scheduler([1]);
   const flying = network.wire.filter(({ message }) => message.kind === 'append').length;
   assert(flying > 1 && flying < 15, `${flying} in flight`);
   network.settle();
@@ -85,9 +85,16 @@ test('stale answers move nothing back', () => {
   network.propose(1, 'a');
   network.settle();
   const before = network.raft(1).peers;
-  const refused = { kind: 'appendReply', from: 2, to: 1, rejected: true, hintIndex: 0, hintTerm: 0 } as const;
-  network.raft(1).step({ ...refused, term: 1, index: 1 }, network.nowMs);
-  network.raft(1).step({ ...refused, term: 0, index: 9 }, network.nowMs);
+  const rejected = {
+    kind: 'appendReply',
+    from: 2,
+    to: 1,
+    rejected: true,
+    hintIndex: 0,
+    hintTerm: 0,
+  } as const;
+  network.raft(1).step({ ...rejected, term: 1, index: 1 }, network.nowMs);
+  network.raft(1).step({ ...rejected, term: 0, index: 9 }, network.nowMs);
   assert.deepEqual(network.raft(1).peers, before);
   assert.equal(network.raft(1).ready(), undefined);
 });
@@ -116,9 +123,9 @@ test('an answer to a leadership that is over, met by the next one of the same le
   }
   assert.equal(network.raft(1).status.role, 'leader');
   network.raft(2).step({ ...late, entries: [] }, network.nowMs);
-  const answer = network.raft(2).ready()!.messages[0]!;
-  network.raft(1).step(answer, network.nowMs);
-  assert.equal(answer.term, network.raft(1).status.term);
+  const reply = network.raft(2).ready()!.messages[0]!;
+  network.raft(1).step(reply, network.nowMs);
+  assert.equal(reply.term, network.raft(1).status.term);
   assert.equal(network.raft(1).peers.find(({ id }) => id === 2)!.state, 'replicate');
 });
 
@@ -153,14 +160,14 @@ test('limits: a proposal too large, a tail too long; one always fits an empty ta
   network.elect(1);
   network.passes = () => false;
   const big = 'x'.repeat(80);
-  assert.deepEqual(network.propose(1, `${big}${big}`), { kind: 'refused', why: 'tooLarge' });
+  assert.deepEqual(network.propose(1, `${big}${big}`), { kind: 'refused', reason: 'tooLarge' });
   assert.equal(network.propose(1, big).kind, 'accepted');
-  assert.deepEqual(network.propose(1, 'x'), { kind: 'refused', why: 'uncommittedFull' });
+  assert.deepEqual(network.propose(1, 'x'), { kind: 'refused', reason: 'uncommittedFull' });
   network.settle();
   network.passes = () => true;
   network.advance(300);
   assert.equal(network.propose(1, 'x').kind, 'accepted', 'what was committed counts no more');
-  assert.deepEqual(network.propose(2, 'x'), { kind: 'refused', why: 'notLeader' });
+  assert.deepEqual(network.propose(2, 'x'), { kind: 'refused', reason: 'notLeader' });
 });
 
 test('a follower whose state machine lags takes no more than it can hold, and catches up', () => {

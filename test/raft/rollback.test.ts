@@ -98,14 +98,14 @@ test('random rollbacks and outages lose no entry that some disk still has', () =
 test('a leader that contradicts committed entries is reported, and gets no acknowledgement', () => {
   const log = [entry(1, 1), entry(2, 2), entry(3, 2, 'committed'), entry(4, 2, 'not yet')];
   const follower = () => core({ hardState: { term: 2, votedFor: 0, commit: 3 } }, log);
-  const mark = { index: 3, term: 3, configuration: plain([1, 2, 3]) };
+  const metadata = { index: 3, term: 3, configuration: plain([1, 2, 3]) };
   for (const [message, index] of [
     [append([entry(3, 3)], [2, 2], 3, 3), 3],
     [append([entry(3, 2, 'of a second leader')], [2, 2], 3, 2), 3],
     [append([], [2, 3], 2, 3), 2],
     [append([], [3, 3], 3, 3), 3],
     [append([], [9, 1], 9, 3), 9],
-    [{ kind: 'snapshot', from: 2, to: 1, term: 3, mark }, 3],
+    [{ kind: 'snapshot', from: 2, to: 1, term: 3, metadata }, 3],
   ] as const) {
     const raft = follower();
     raft.step(message, 0);

@@ -12,7 +12,7 @@ function sleeping(voters = 3, settings: { reads?: 'lease' | 'index' } = {}): Net
   network.elect(1);
   network.propose(1, 'a');
   network.advance(QUIESCE_AFTER_MS + 500);
-  for (const { raft, id } of network.members.values()) assert(raft.status.asleep, `member ${id} is awake`);
+  for (const { raft, id } of network.members.values()) assert(raft.status.quiesced, `member ${id} is awake`);
   network.sent.clear();
   return network;
 }
@@ -32,19 +32,19 @@ test('a proposal wakes all and is committed at once', () => {
   network.settle();
   for (const { raft } of network.members.values()) {
     assert.equal(raft.status.commitIndex, 3);
-    assert(!raft.status.asleep);
+    assert(!raft.status.quiesced);
   }
   network.advance(QUIESCE_AFTER_MS - 200);
-  assert(!network.raft(1).status.asleep, 'used a moment ago');
+  assert(!network.raft(1).status.quiesced, 'used a moment ago');
   network.advance(700);
-  assert(network.raft(1).status.asleep);
+  assert(network.raft(1).status.quiesced);
 });
 
 test('a sleeping leader has no lease, and its first read asks a quorum', () => {
   const network = sleeping(3, { reads: 'lease' });
-  assert(!network.raft(1).leaseHolds(network.nowMs));
+  assert(!network.raft(1).hasValidLease(network.nowMs));
   network.raft(1).readIndex(1, network.nowMs);
-  network.pump([1]);
+  network.scheduler([1]);
   assert.deepEqual(network.member(1).reads, []);
   network.settle();
   assert.deepEqual(network.member(1).reads, [{ kind: 'ready', context: 1, index: 2, leased: false }]);
@@ -112,16 +112,16 @@ test('a group sleeps without a member whose node is gone, and wakes when it come
   network.member(3).crash();
   network.propose(1, 'a');
   network.advance(QUIESCE_AFTER_MS * 2);
-  assert(!network.raft(1).status.asleep, 'it may only be slow');
+  assert(!network.raft(1).status.quiesced, 'it may only be slow');
   network.raft(1).unreachable(3, network.nowMs);
   network.advance(500);
-  assert(network.raft(1).status.asleep);
+  assert(network.raft(1).status.quiesced);
   network.restart(3);
   network.raft(1).reachable(3, network.nowMs);
   network.advance(500);
   assert.equal(network.raft(3).status.commitIndex, 2);
   network.advance(QUIESCE_AFTER_MS + 500);
-  assert(network.raft(3).status.asleep);
+  assert(network.raft(3).status.quiesced);
 });
 
 test('without a quorum nobody sleeps', () => {
@@ -132,7 +132,7 @@ test('without a quorum nobody sleeps', () => {
   network.member(3).crash();
   for (const id of [2, 3]) network.raft(1).unreachable(id, network.nowMs);
   network.advance(900);
-  assert(!network.raft(1).status.asleep);
+  assert(!network.raft(1).status.quiesced);
   network.advance(1000);
   assert.notEqual(network.raft(1).status.role, 'leader');
 });
@@ -155,12 +155,12 @@ test('a follower that has not applied everything stays awake, and its leader wit
   network.member(2).applies = false;
   network.propose(1, 'a');
   network.advance(1000);
-  assert(!network.raft(2).status.asleep);
-  assert(!network.raft(1).status.asleep);
+  assert(!network.raft(2).status.quiesced);
+  assert(!network.raft(1).status.quiesced);
   network.member(2).applies = true;
   network.apply(network.member(2));
   network.advance(500);
-  assert(network.raft(1).status.asleep);
+  assert(network.raft(1).status.quiesced);
 });
 
 test('an answer that comes after the leader fell asleep wakes nobody', () => {
@@ -173,11 +173,11 @@ test('an answer that comes after the leader fell asleep wakes nobody', () => {
       term: network.raft(1).status.term,
       readRound: 0,
       sentAtMs: 1,
-      asleep: true,
+      quiesced: true,
     },
     network.nowMs,
   );
-  assert(network.raft(1).status.asleep);
+  assert(network.raft(1).status.quiesced);
 });
 
 test('a group of one sleeps alone', () => {
@@ -211,7 +211,7 @@ test('a roused leader is followed again, as if it were used', () => {
   network.raft(1).wakeGroup(network.nowMs);
   network.advance(300);
   assert(network.raft(1).peers.every(({ ackedSentAtMs }) => ackedSentAtMs + 300 > network.nowMs));
-  assert(!network.raft(2).status.asleep);
+  assert(!network.raft(2).status.quiesced);
 });
 
 test('heartbeats of all groups of a node fall on the same moments', () => {

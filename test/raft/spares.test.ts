@@ -76,7 +76,7 @@ test('the nearer one is counted on, whatever the order', () => {
 test('who asks how many have an entry has it sent to all', () => {
   const network = group(3);
   network.propose(1, 'a');
-  network.raft(1).hurry();
+  network.raft(1).flushAppends();
   network.settle();
   assert.equal(lastOf(network, 3), lastOf(network, 1));
 });

@@ -3,12 +3,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import {
   type Argv as Command,
-  bytesOf as wordBytes,
+  argToBuffer as wordBytes,
 } from '../../src/import-export/client/command-encoding.js';
 import { ValueCommands } from '../../src/import-export/import/value-commands.js';
-import { sealPayload } from '../../src/rdb/dump-payload.js';
+import { encodeDumpPayload } from '../../src/rdb/dump-payload.js';
 import { type RdbItem, RdbReader } from '../../src/rdb/file-reader.js';
-import { databaseItem, keyItem, sealedFile } from '../../src/rdb/file-writer.js';
+import { encodeKey, encodeSelectDatabase, withRdbTrailer } from '../../src/rdb/file-writer.js';
 import { FakeSlot } from '../commands/fake-slot.js';
 import { execute, run, show, words } from '../commands/harness.js';
 import { ARRAY_VALUE, CORPUS, EMPTY, MODULE_VALUE, ODD, type Sample, TEMPLATE } from './corpus.js';
@@ -43,11 +43,11 @@ async function fileOf(isValkeys: boolean, value: Buffer): Promise<Buffer> {
   async function* items(): AsyncGenerator<Buffer> {
     yield Buffer.from(isValkeys ? 'VALKEY080' : 'REDIS0015');
     if (!isValkeys) yield TEMPLATE;
-    yield databaseItem(0);
-    yield* keyItem(Buffer.from('k'), undefined, value);
+    yield encodeSelectDatabase(0);
+    yield* encodeKey(Buffer.from('k'), undefined, value);
   }
   const chunks: Buffer[] = [];
-  for await (const chunk of sealedFile(items())) chunks.push(chunk);
+  for await (const chunk of withRdbTrailer(items())) chunks.push(chunk);
   return Buffer.concat(chunks);
 }
 
@@ -83,7 +83,7 @@ function imported(items: readonly RdbItem[]): readonly string[] {
 function restored({ value, isValkeys }: Sample, rules?: number): readonly string[] {
   const slot = new FakeSlot(1000);
   if (rules !== undefined) slot.rules = rules;
-  const payload = sealPayload([value], isValkeys ? 80 : 15);
+  const payload = encodeDumpPayload([value], isValkeys ? 80 : 15);
   const reply = show(execute(slot, [...words('restore k 0'), payload]));
   return reply === '+OK' ? contents(slot) : [reply];
 }

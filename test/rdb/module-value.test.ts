@@ -1,12 +1,12 @@
 /** Values of Redis' modules: read from any split of their bytes, kept as keys, written as they came; damage and strangers are refused. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { bytesOf } from '../../src/import-export/client/command-encoding.js';
+import { argToBuffer } from '../../src/import-export/client/command-encoding.js';
 import { FileCheck } from '../../src/import-export/import/file-check.js';
 import { ValueCommands } from '../../src/import-export/import/value-commands.js';
-import { openPayload, sealPayload } from '../../src/rdb/dump-payload.js';
+import { decodeDumpPayload, encodeDumpPayload } from '../../src/rdb/dump-payload.js';
 import { type RdbItem, RdbReader } from '../../src/rdb/file-reader.js';
-import { fileHead, keyItem, sealedFile } from '../../src/rdb/file-writer.js';
+import { encodeFileHeader, encodeKey, withRdbTrailer } from '../../src/rdb/file-writer.js';
 import { Input } from '../../src/rdb/input.js';
 import { integerElement, stringElement } from '../../src/rdb/module-element-reader.js';
 import { readValue } from '../../src/rdb/read-value.js';
@@ -27,7 +27,7 @@ function counters(): Buffer {
 }
 
 function sketch(...elements: readonly ModuleElement[]): Buffer {
-  return sealPayload(writeValue({ kind: 'module', module: 'CMSk-TYPE', version: 0, elements }));
+  return encodeDumpPayload(writeValue({ kind: 'module', module: 'CMSk-TYPE', version: 0, elements }));
 }
 
 const SOUND = [WIDTH, DEPTH, 2n ** 60n].map(integerElement);
@@ -59,12 +59,12 @@ test('what Redis would not load is refused, and leaves nothing', () => {
     ['another module', 0x41],
     ['a later encoding', 1],
   ] as const;
-  for (const [why, change] of ids) {
-    const { value } = openPayload(sketch(...SOUND, stringElement(counters())))!;
+  for (const [reason, change] of ids) {
+    const { value } = decodeDumpPayload(sketch(...SOUND, stringElement(counters())))!;
     const other = Buffer.from(value);
     // The id's last byte: behind the type and the mark of a long number.
     other[9]! += change;
-    assert.equal(restored(sealPayload([other]), slot), '-ERR Bad data format', why);
+    assert.equal(restored(encodeDumpPayload([other]), slot), '-ERR Bad data format', reason);
   }
   const bytes = counters();
   const broken: readonly (readonly ModuleElement[])[] = [
@@ -81,14 +81,14 @@ test('what Redis would not load is refused, and leaves nothing', () => {
 });
 
 test('in a file the value has its place among others, however the bytes are cut', async () => {
-  const { value } = openPayload(sketch(...SOUND, stringElement(counters())))!;
+  const { value } = decodeDumpPayload(sketch(...SOUND, stringElement(counters())))!;
   async function* items(): AsyncGenerator<Buffer> {
-    yield fileHead({});
-    yield* keyItem(Buffer.from('sketch'), 5000, value);
-    yield* keyItem(Buffer.from('text'), undefined, Buffer.from([0, 1, 65]));
+    yield encodeFileHeader({});
+    yield* encodeKey(Buffer.from('sketch'), 5000, value);
+    yield* encodeKey(Buffer.from('text'), undefined, Buffer.from([0, 1, 65]));
   }
   const chunks: Buffer[] = [];
-  for await (const chunk of sealedFile(items())) chunks.push(chunk);
+  for await (const chunk of withRdbTrailer(items())) chunks.push(chunk);
   const file = Buffer.concat(chunks);
   for (const chunkBytes of [1, 7, 999, file.length]) {
     const reader = new RdbReader();
@@ -112,20 +112,20 @@ test('in a file the value has its place among others, however the bytes are cut'
 });
 
 test('an import brings it as one command, and refuses what the target would not take', async () => {
-  const { value } = openPayload(sketch(...SOUND, stringElement(counters())))!;
+  const { value } = decodeDumpPayload(sketch(...SOUND, stringElement(counters())))!;
   async function* items(): AsyncGenerator<Buffer> {
-    yield fileHead({});
-    yield* keyItem(Buffer.from('sketch'), 5000, value);
+    yield encodeFileHeader({});
+    yield* encodeKey(Buffer.from('sketch'), 5000, value);
   }
   const reader = new RdbReader();
-  for await (const chunk of sealedFile(items())) reader.feed(chunk);
+  for await (const chunk of withRdbTrailer(items())) reader.feed(chunk);
   const commands = new ValueCommands(false);
   const slot = new FakeSlot(1000);
-  const check = (wordBytesMax: number) =>
-    new FileCheck({ tableOf: () => 'shop', skipsModules: false, wordBytesMax });
+  const check = (argBytesMax: number) =>
+    new FileCheck({ tableOf: () => 'shop', skipsModules: false, argBytesMax });
   const [strict, wide] = [check(1000), check(100_000)];
   for (let item = reader.next(); item !== undefined; item = reader.next()) {
-    for (const one of [strict, wide]) one.take(item);
+    for (const one of [strict, wide]) one.checkItem(item);
     const argvs =
       item.kind === 'key'
         ? commands.begin(item.key, item.expireAtMs)
@@ -134,10 +134,10 @@ test('an import brings it as one command, and refuses what the target would not 
           : item.kind === 'valueEnd'
             ? commands.end()
             : [];
-    for (const argv of argvs) assert.equal(execute(slot, argv.map(bytesOf)).kind === 'error', false);
+    for (const argv of argvs) assert.equal(execute(slot, argv.map(argToBuffer)).kind === 'error', false);
   }
-  assert.throws(() => strict.end('dump.rdb'), /key "sketch" has more than 1000 bytes in one word/);
-  wide.end('dump.rdb');
+  assert.throws(() => strict.throwIfFailed('dump.rdb'), /key "sketch" has more than 1000 bytes in one word/);
+  wide.throwIfFailed('dump.rdb');
   assert.equal(run(slot, 'cms.info sketch'), '{+width: :1000, +depth: :3, +count: :1152921504606846976}');
   assert.equal(run(slot, 'pttl sketch'), ':4000');
 });
@@ -157,11 +157,11 @@ test('a large filter is imported in chunks, bit for bit', () => {
     assert.ok(dumped.kind === 'bulk');
     const commands = new ValueCommands(false);
     const argvs = [...commands.begin(Buffer.from(`new-${key}`), undefined)];
-    const next = readValue(new Input(openPayload(dumped.bytes)!.value));
+    const next = readValue(new Input(decodeDumpPayload(dumped.bytes)!.value));
     for (let part = next(); part !== undefined; part = next()) argvs.push(...commands.add(part));
     argvs.push(...commands.end());
     assert.equal(argvs[0]![0], `${key.toUpperCase()}.LOADCHUNK`);
-    for (const argv of argvs) ask(argv.map(bytesOf));
+    for (const argv of argvs) ask(argv.map(argToBuffer));
     const copied = ask(words(`dump new-${key}`));
     assert.ok(copied.kind === 'bulk' && copied.bytes.equals(dumped.bytes), key);
   }

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Crc64 } from '../../src/rdb/crc64.js';
-import { openPayload, sealPayload } from '../../src/rdb/dump-payload.js';
+import { decodeDumpPayload, encodeDumpPayload } from '../../src/rdb/dump-payload.js';
 import { writeLength } from '../../src/rdb/strings.js';
 import { ByteWriter } from '../../src/util/bytes.js';
 import { FakeSlot } from '../commands/fake-slot.js';
@@ -26,8 +26,8 @@ test('a version beyond those that are known is refused, whatever the checksum', 
     const sealed = Buffer.from([0, 1, 118, version, 0]);
     return Buffer.concat([sealed, new Crc64().add(sealed).finish()]);
   };
-  for (const version of [1, 6, 11, 12, 80]) assert.ok(openPayload(ofVersion(version)), String(version));
-  assert.equal(openPayload(ofVersion(81)), undefined);
+  for (const version of [1, 6, 11, 12, 80]) assert.ok(decodeDumpPayload(ofVersion(version)), String(version));
+  assert.equal(decodeDumpPayload(ofVersion(81)), undefined);
 });
 
 /** So many zeros, in an eightieth of their length. */
@@ -45,11 +45,11 @@ function packedZeros(length: number): Buffer {
 
 test('a value that unpacks to more than a request may bring is refused before it does', () => {
   const list = (strings: readonly Buffer[]): string =>
-    restored(sealPayload([Buffer.from([1, strings.length]), ...strings]));
+    restored(encodeDumpPayload([Buffer.from([1, strings.length]), ...strings]));
   const large = packedZeros(60 * MIB);
   assert.equal(list([large, large]), '+OK');
   assert.equal(list([large, large, large]), '-ERR the value is larger than one request may make it');
-  assert.equal(restored(sealPayload([Buffer.from([0]), packedZeros(65 * MIB)])), TOO_LONG);
+  assert.equal(restored(encodeDumpPayload([Buffer.from([0]), packedZeros(65 * MIB)])), TOO_LONG);
 });
 
 const TOO_LONG = '-ERR string exceeds maximum allowed size (proto-max-bulk-len)';
@@ -65,7 +65,7 @@ test('lengths that no bytes stand behind take no memory', () => {
   for (const type of [0, 1, 2, 3, 4, 5, 9, 10, 11, 12, 13, 14, 16, 17, 18, 20]) {
     for (const claim of claims) {
       const value = Buffer.concat([Buffer.from([type]), Buffer.from(claim, 'hex')]);
-      assert.equal(restored(sealPayload([value])), '-ERR Bad data format', `${type} ${claim}`);
+      assert.equal(restored(encodeDumpPayload([value])), '-ERR Bad data format', `${type} ${claim}`);
     }
   }
 });

@@ -1,7 +1,7 @@
 /** One client's stream: order, holds, back-pressure, fairness, and the ways in which it ends. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CLOSE, SILENCE } from '../../src/resp/handler.js';
+import { CLOSE, NO_REPLY } from '../../src/resp/handler.js';
 import { array, bulk, integer, map, NULL, OK, simple } from '../../src/resp/reply.js';
 import { seededRandom } from '../../src/runtime/random.js';
 import { bench, echo } from './fake-stream.js';
@@ -12,11 +12,11 @@ const repeat = (count: number): string => PING.repeat(count);
 test('answers that come out of order leave in the order of the requests', () => {
   const { stream, asked, send, settle } = bench();
   send('a\nb\nc\n');
-  asked[2]!.answer(integer(3));
-  asked[1]!.answer(integer(2));
+  asked[2]!.reply(integer(3));
+  asked[1]!.reply(integer(2));
   settle();
   assert.equal(stream.text, '');
-  asked[0]!.answer(integer(1));
+  asked[0]!.reply(integer(1));
   settle();
   assert.equal(stream.text, ':1\r\n:2\r\n:3\r\n');
 });
@@ -33,12 +33,12 @@ test('any order of answers over many requests gives the same bytes', () => {
       while (seen < asked.length) unanswered.push(seen++);
       if (unanswered.length === 0 || random.below(3) === 0) continue;
       const [one] = unanswered.splice(random.below(unanswered.length), 1);
-      asked[one!]!.answer(integer(one!));
+      asked[one!]!.reply(integer(one!));
     }
     while (seen < 1_500 || unanswered.length > 0) {
       settle();
       while (seen < asked.length) unanswered.push(seen++);
-      for (const one of unanswered.splice(0)) asked[one]!.answer(integer(one));
+      for (const one of unanswered.splice(0)) asked[one]!.reply(integer(one));
     }
     settle();
     assert.equal(stream.text, Array.from({ length: 1_500 }, (_, at) => `:${at}\r\n`).join(''));
@@ -48,7 +48,7 @@ test('any order of answers over many requests gives the same bytes', () => {
 test('answers of one turn leave in one write', () => {
   const { stream, asked, send, settle } = bench();
   send(repeat(50));
-  for (const { answer } of asked) answer(OK);
+  for (const { reply } of asked) reply(OK);
   settle();
   assert.equal(stream.writes.length, 1);
   assert.equal(stream.text, '+OK\r\n'.repeat(50));
@@ -57,9 +57,9 @@ test('answers of one turn leave in one write', () => {
 test('a request whose client wants to hear nothing leaves no bytes and keeps the order', () => {
   const { stream, asked, send, settle } = bench();
   send('a\nb\nc\n');
-  asked[0]!.answer(integer(1));
-  asked[1]!.answer(SILENCE);
-  asked[2]!.answer(integer(3));
+  asked[0]!.reply(integer(1));
+  asked[1]!.reply(NO_REPLY);
+  asked[2]!.reply(integer(3));
   settle();
   assert.equal(stream.text, ':1\r\n:3\r\n');
 });
@@ -67,12 +67,12 @@ test('a request whose client wants to hear nothing leaves no bytes and keeps the
 test('a reply that cannot be given ends the connection at its place, and those behind it are not taken for it', () => {
   const { stream, connection, asked, closings, send, settle } = bench();
   send('a\nb\nc\n');
-  asked[2]!.answer(integer(3));
-  asked[1]!.answer(CLOSE);
+  asked[2]!.reply(integer(3));
+  asked[1]!.reply(CLOSE);
   settle();
   assert.equal(stream.ended, false);
   connection.push(integer(4));
-  asked[0]!.answer(integer(1));
+  asked[0]!.reply(integer(1));
   settle();
   assert.equal(stream.text, ':1\r\n');
   assert.equal(stream.ended, true);
@@ -87,17 +87,17 @@ test('nothing behind a hold is parsed before its answer, and then by the new rul
   settle();
   assert.equal(asked.length, 1);
   connection.authenticated = true;
-  asked[0]!.answer(OK);
+  asked[0]!.reply(OK);
   settle();
   assert.equal(asked.length, 2);
-  asked[1]!.answer(OK);
+  asked[1]!.reply(OK);
   settle();
   assert.equal(stream.text, '+OK\r\n+OK\r\n');
 });
 
 test('a hold that is answered at once holds nothing up', () => {
-  const { stream, send, settle } = bench({}, ({ argv, answer }) => {
-    answer(bulk(argv[0]!));
+  const { stream, send, settle } = bench({}, ({ argv, reply }) => {
+    reply(bulk(argv[0]!));
     return 'hold';
   });
   send('a\nb\n');
@@ -109,18 +109,18 @@ test('a change of protocol governs its own reply and later ones, never an earlie
   const { stream, connection, asked, send, settle } = bench();
   send('a\nhold\nb\n');
   connection.protocol = 3;
-  asked[1]!.answer(map([[bulk('proto'), integer(3)]]));
-  asked[0]!.answer(NULL);
+  asked[1]!.reply(map([[bulk('proto'), integer(3)]]));
+  asked[0]!.reply(NULL);
   settle();
-  asked[2]!.answer(NULL);
+  asked[2]!.reply(NULL);
   settle();
   assert.equal(stream.text, '$-1\r\n%1\r\n$5\r\nproto\r\n:3\r\n_\r\n');
 });
 
 test('a change of protocol inside execute governs that reply too', () => {
-  const { stream, send, settle } = bench({}, ({ argv, answer }, connection) => {
+  const { stream, send, settle } = bench({}, ({ argv, reply }, connection) => {
     if (argv[0] === 'HELLO') connection.protocol = 3;
-    answer(NULL);
+    reply(NULL);
     return 'hold';
   });
   send('x\nHELLO\nx\n');
@@ -129,7 +129,7 @@ test('a change of protocol inside execute governs that reply too', () => {
 });
 
 test('a thousand pipelined requests in one chunk are taken up in shares, and all answered', () => {
-  const { stream, asked, oneTurn, send } = bench({ requestsPerTurnMax: 100 }, echo);
+  const { stream, asked, oneTurn, send } = bench({ requestsPerIterationMax: 100 }, echo);
   send(repeat(1_000));
   assert.equal(asked.length, 100);
   assert.ok(oneTurn());
@@ -147,7 +147,7 @@ test('no more requests are in flight than allowed, and reading pauses meanwhile'
   send(repeat(5));
   assert.equal(stream.paused, true);
   for (let at = 0; at < 30; at++) {
-    asked[at]!.answer(OK);
+    asked[at]!.reply(OK);
     settle();
     assert.ok(connection.requestsInFlight <= 10);
   }
@@ -163,7 +163,7 @@ test('requests of many arguments are taken up few at a time, so that others have
   settle();
   for (let at = 0; at < 10; at++) {
     assert.equal(asked.length, Math.min(at + 2, 10));
-    asked[at]!.answer(OK);
+    asked[at]!.reply(OK);
     settle();
   }
   send(`*50\r\n${'$1\r\nx\r\n'.repeat(50)}`);
@@ -172,8 +172,8 @@ test('requests of many arguments are taken up few at a time, so that others have
 });
 
 test('a client that does not read gets no more requests taken up until it does', () => {
-  const { stream, asked, send, settle, clientReads } = bench({ replyBytesSoft: 1_000 }, ({ answer }) => {
-    answer(bulk('x'.repeat(300)));
+  const { stream, asked, send, settle, clientReads } = bench({ replyBytesSoft: 1_000 }, ({ reply }) => {
+    reply(bulk('x'.repeat(300)));
     return 'go';
   });
   stream.holding = true;
@@ -200,23 +200,23 @@ test('a client that does not read gets no more requests taken up until it does',
 test('what may be asked at once follows the size of what was answered, large or small, and one is always taken up', () => {
   const { asked, send, settle } = bench({
     replyBytesExpectedMax: 10_000,
-    replyBytesFirst: 1_000,
+    replyBytesInitialEstimate: 1_000,
     replyBytesSoft: 1_000_000,
   });
-  let answered = 0;
-  const answerAll = (bytes: number): number => {
+  let replied = 0;
+  const replyAll = (bytes: number): number => {
     const upTo = asked.length;
-    for (; answered < upTo; answered++) asked[answered]!.answer(bulk('x'.repeat(bytes)));
+    for (; replied < upTo; replied++) asked[replied]!.reply(bulk('x'.repeat(bytes)));
     settle();
     return asked.length - upTo;
   };
   send(repeat(1_000));
   settle();
   assert.equal(asked.length, 11, 'nothing is known yet: ten and the one beside them');
-  assert.equal(answerAll(50_000), 1);
-  assert.equal(answerAll(50_000), 1);
-  while (asked.length < 100) answerAll(1);
-  assert.ok(answerAll(1) > 100, 'small ones go by the hundred again');
+  assert.equal(replyAll(50_000), 1);
+  assert.equal(replyAll(50_000), 1);
+  while (asked.length < 100) replyAll(1);
+  assert.ok(replyAll(1) > 100, 'small ones go by the hundred again');
 });
 
 test('a client that never reads is cut when too much waits for it', () => {
@@ -226,8 +226,8 @@ test('a client that never reads is cut when too much waits for it', () => {
   });
   stream.holding = true;
   send(repeat(20));
-  for (const { answer } of asked) {
-    answer(bulk('x'.repeat(900)));
+  for (const { reply } of asked) {
+    reply(bulk('x'.repeat(900)));
     settle();
     assert.ok(connection.unsentBytes <= 10_000);
   }
@@ -237,8 +237,8 @@ test('a client that never reads is cut when too much waits for it', () => {
 
 test('a client that writes its whole pipeline before it reads is answered all of it, within the bound', () => {
   const reply = 'x'.repeat(300);
-  const limits = { replyBytesSoft: 1_000, replyBytesFirst: 100, replyBytesMax: 100_000 };
-  const { stream, connection, asked, send, settle, clientReads } = bench(limits, ({ answer }) => {
+  const limits = { replyBytesSoft: 1_000, replyBytesInitialEstimate: 100, replyBytesMax: 100_000 };
+  const { stream, connection, asked, send, settle, clientReads } = bench(limits, ({ reply: answer }) => {
     answer(bulk(reply));
     return 'go';
   });
@@ -248,7 +248,7 @@ test('a client that writes its whole pipeline before it reads is answered all of
   for (let watched = 0; watched < stream.watched.length; ) {
     assert.ok(asked.length < 200, 'it is waited for only while it holds up its own requests');
     watched = stream.watched.length;
-    connection.stuck();
+    connection.onStallTimeout();
     settle();
   }
   assert.equal(asked.length, 200);
@@ -260,9 +260,9 @@ test('a client that writes its whole pipeline before it reads is answered all of
 
 test('a client that asks for more than the bound and reads nothing is cut, with a word about it', () => {
   const { stream, connection, asked, cuts, send, settle } = bench(
-    { replyBytesSoft: 1_000, replyBytesFirst: 100, replyBytesMax: 20_000 },
-    ({ answer }) => {
-      answer(bulk('x'.repeat(300)));
+    { replyBytesSoft: 1_000, replyBytesInitialEstimate: 100, replyBytesMax: 20_000 },
+    ({ reply }) => {
+      reply(bulk('x'.repeat(300)));
       return 'go';
     },
   );
@@ -270,7 +270,7 @@ test('a client that asks for more than the bound and reads nothing is cut, with 
   send(repeat(1_000));
   settle();
   for (let turn = 0; turn < 20 && !stream.destroyed; turn++) {
-    connection.stuck();
+    connection.onStallTimeout();
     settle();
     assert.ok(connection.unsentBytes <= 20_000);
   }
@@ -279,14 +279,14 @@ test('a client that asks for more than the bound and reads nothing is cut, with 
 });
 
 test('a client that has nothing more to ask may leave its replies unread as long as it likes', () => {
-  const { stream, connection, send, settle } = bench({ replyBytesSoft: 1_000 }, ({ answer }) => {
-    answer(bulk('x'.repeat(5_000)));
+  const { stream, connection, send, settle } = bench({ replyBytesSoft: 1_000 }, ({ reply }) => {
+    reply(bulk('x'.repeat(5_000)));
     return 'go';
   });
   stream.holding = true;
   send(repeat(1));
   settle();
-  for (let count = 0; count < 10; count++) connection.stuck();
+  for (let count = 0; count < 10; count++) connection.onStallTimeout();
   settle();
   assert.deepEqual([stream.watched, stream.destroyed], [[], false]);
 });
@@ -294,23 +294,23 @@ test('a client that has nothing more to ask may leave its replies unread as long
 test('replies that wait behind a slow one count as well', () => {
   const { stream, asked, send } = bench({ replyBytesMax: 10_000 });
   send(repeat(20));
-  for (const { answer } of asked.slice(1)) answer(bulk('x'.repeat(900)));
+  for (const { reply } of asked.slice(1)) reply(bulk('x'.repeat(900)));
   assert.equal(stream.destroyed, true);
   assert.equal(stream.text, '');
 });
 
 test('quit: what came before is answered, what came after is not taken up, then it ends', () => {
-  const { stream, asked, closings, send, settle } = bench({}, ({ argv, answer }, connection) => {
+  const { stream, asked, closings, send, settle } = bench({}, ({ argv, reply }, connection) => {
     if (argv[0] !== 'QUIT') return 'go';
     connection.closeAfterReplies();
-    answer(OK);
+    reply(OK);
     return 'go';
   });
   send('slow\nQUIT\nlate\n');
   settle();
   assert.equal(asked.length, 2);
   assert.equal(stream.ended, false);
-  asked[0]!.answer(integer(1));
+  asked[0]!.reply(integer(1));
   settle();
   assert.equal(stream.text, ':1\r\n+OK\r\n');
   assert.equal(stream.ended, true);
@@ -333,7 +333,7 @@ test('a protocol error is told after the earlier replies, then it ends', () => {
   send('slow\n*1\r\nPING\r\n');
   settle();
   assert.equal(stream.text, '');
-  asked[0]!.answer(simple('done'));
+  asked[0]!.reply(simple('done'));
   settle();
   assert.equal(stream.text, "+done\r\n-ERR Protocol error: expected '$', got 'P'\r\n");
   assert.equal(stream.ended, true);
@@ -347,13 +347,13 @@ test('HTTP is cut off without a word', () => {
 });
 
 test('a client that shut its sending side gets its answers first', () => {
-  const { stream, connection, asked, send, settle } = bench({ requestsPerTurnMax: 2 });
+  const { stream, connection, asked, send, settle } = bench({ requestsPerIterationMax: 2 });
   send('a\nb\nc\nunfinished');
   connection.ended();
   settle();
   assert.equal(asked.length, 3);
   assert.equal(stream.ended, false);
-  for (const { answer } of asked) answer(OK);
+  for (const { reply } of asked) reply(OK);
   settle();
   assert.equal(stream.text, '+OK\r\n+OK\r\n+OK\r\n');
   assert.equal(stream.ended, true);
@@ -362,19 +362,19 @@ test('a client that shut its sending side gets its answers first', () => {
 test('answers for a client that is gone are dropped', () => {
   const { stream, connection, asked, closings, send, settle } = bench();
   send('a\nb\n');
-  asked[0]!.answer(array([]));
+  asked[0]!.reply(array([]));
   connection.closed();
   connection.closed();
-  asked[1]!.answer(OK);
+  asked[1]!.reply(OK);
   settle();
   assert.equal(stream.text, '');
   assert.equal(closings.count, 1);
 });
 
 test('a kill ends it in the middle of a chunk', () => {
-  const { stream, asked, closings, send, settle } = bench({}, ({ argv, answer }, connection) => {
+  const { stream, asked, closings, send, settle } = bench({}, ({ argv, reply }, connection) => {
     if (argv[0] === 'b') connection.kill();
-    answer(OK);
+    reply(OK);
     return 'go';
   });
   send('a\nb\nc\n');
@@ -385,8 +385,8 @@ test('a kill ends it in the middle of a chunk', () => {
 test('answering twice is a broken invariant', () => {
   const { asked, send } = bench();
   send('a\nb\n');
-  asked[1]!.answer(OK);
-  assert.throws(() => asked[1]!.answer(OK), /answered twice/);
+  asked[1]!.reply(OK);
+  assert.throws(() => asked[1]!.reply(OK), /answered twice/);
 });
 
 test('counters count', () => {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { Connection } from '../../src/resp/connection.js';
-import { type Dialect, encodeReply, encodeSteps } from '../../src/resp/encoder.js';
+import { type Dialect, encodeIncrementally, encodeReply } from '../../src/resp/encoder.js';
 import { FairScheduler } from '../../src/resp/fair-scheduler.js';
 import { DEFAULT_CONNECTION_LIMITS } from '../../src/resp/limits.js';
 import { array, bulk, integer, map, pairs, type Reply, simple } from '../../src/resp/reply.js';
@@ -21,7 +21,7 @@ function atOnce(reply: Reply, dialect: Dialect): Buffer {
 function stepwise(reply: Reply, dialect: Dialect): Buffer[] {
   const out = new ReplyWriter();
   const pieces: Buffer[] = [];
-  for (const handedOn of encodeSteps(reply, dialect, out)) {
+  for (const handedOn of encodeIncrementally(reply, dialect, out)) {
     pieces.push(out.take());
     if (handedOn !== undefined) pieces.push(handedOn);
   }
@@ -55,7 +55,7 @@ test('something is left to follow each step: a node that sends a reply in parts 
     for (let count = 1; count < 12; count++) {
       const items = array(Array.from({ length: count }, () => bulk(Buffer.alloc(length))));
       const out = new ReplyWriter();
-      for (const _ of encodeSteps(items, 'peer', out)) out.take();
+      for (const _ of encodeIncrementally(items, 'peer', out)) out.take();
       assert.ok(out.length > 0, `${count} strings of ${length} bytes`);
     }
 });
@@ -104,12 +104,12 @@ test("when a turn's time is over large replies go on in the next one, side by si
 });
 
 /** Asks once, and is answered at once. */
-function clientOf(turns: FairScheduler, reply: Reply): FakeStream {
+function clientOf(scheduler: FairScheduler, reply: Reply): FakeStream {
   const stream = new FakeStream();
   const options = {
     ...{ id: 1, remoteAddress: 'a:1', localAddress: 'b:2' },
     limits: DEFAULT_CONNECTION_LIMITS,
-    turns,
+    scheduler,
   };
   const connection = new Connection(stream, options, () => ({
     execute: (_argv, answer) => {

@@ -1,7 +1,7 @@
 /** Replies into bytes: exactly what Redis 7.2 sends, in both dialects. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Dialect, encodeReply, replyBytes } from '../../src/resp/encoder.js';
+import { type Dialect, encodeReply, estimateReplyBytes } from '../../src/resp/encoder.js';
 import { formatDouble } from '../../src/resp/number.js';
 import {
   array,
@@ -139,7 +139,7 @@ test('the estimate is never below the size of what is large', () => {
       bulk('x'.repeat(size)),
       array(Array.from({ length: size / 100 }, () => bulk('x'.repeat(100)))),
     ]) {
-      assert.ok(replyBytes(reply) >= encoded(reply, 3).length);
+      assert.ok(estimateReplyBytes(reply) >= encoded(reply, 3).length);
     }
   }
 });

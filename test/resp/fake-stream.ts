@@ -3,7 +3,7 @@ import type { ByteStream } from '../../src/resp/byte-stream.js';
 import type { RequestHandler } from '../../src/resp/connection.js';
 import { Connection } from '../../src/resp/connection.js';
 import { FairScheduler } from '../../src/resp/fair-scheduler.js';
-import type { Answer } from '../../src/resp/handler.js';
+import type { ReplyCallback } from '../../src/resp/handler.js';
 import type { ConnectionLimits } from '../../src/resp/limits.js';
 import { DEFAULT_CONNECTION_LIMITS } from '../../src/resp/limits.js';
 import { bulk } from '../../src/resp/reply.js';
@@ -51,7 +51,7 @@ export class FakeStream implements ByteStream {
 
 export interface Asked {
   readonly argv: readonly string[];
-  readonly answer: Answer;
+  readonly reply: ReplyCallback;
 }
 
 export interface Bench {
@@ -90,8 +90,8 @@ export function bench(limits: Partial<ConnectionLimits> = {}, script: Script = (
     while (oneTurn());
   };
   const open = (connection: Connection): RequestHandler => ({
-    execute: (argv, answer) => {
-      const one: Asked = { argv: argv.map(String), answer };
+    execute: (argv, reply) => {
+      const one: Asked = { argv: argv.map(String), reply };
       asked.push(one);
       return script(one, connection) ?? (one.argv[0]!.startsWith('hold') ? 'hold' : 'go');
     },
@@ -106,8 +106,8 @@ export function bench(limits: Partial<ConnectionLimits> = {}, script: Script = (
       remoteAddress: '127.0.0.1:50000',
       localAddress: '127.0.0.1:9221',
       limits: { ...DEFAULT_CONNECTION_LIMITS, ...limits },
-      turns: new FairScheduler((run) => void deferred.push(run)),
-      cutOff: (_connection, why) => void cuts.push(why),
+      scheduler: new FairScheduler((run) => void deferred.push(run)),
+      onOutputLimit: (_connection, reason) => void cuts.push(reason),
     },
     open,
   );
@@ -129,7 +129,7 @@ export function bench(limits: Partial<ConnectionLimits> = {}, script: Script = (
 }
 
 /** Answers at once with the request's own name. */
-export const echo: Script = ({ argv, answer }) => {
-  answer(bulk(argv[0]!));
+export const echo: Script = ({ argv, reply }) => {
+  reply(bulk(argv[0]!));
   return 'go';
 };

@@ -2,9 +2,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { type Dialect, encodeReply, encodeSteps, replyBytes } from '../../src/resp/encoder.js';
+import {
+  type Dialect,
+  encodeIncrementally,
+  encodeReply,
+  estimateReplyBytes,
+} from '../../src/resp/encoder.js';
 import { isPacked, PACKED_MIN } from '../../src/resp/packed.js';
-import { entriesOf, joined, listOf, PartsReader } from '../../src/resp/packer.js';
+import { buildEntries, buildList, ChunkedReplyReader, concatLists } from '../../src/resp/packer.js';
 import { bulk, integer, latin1, NULL, type Reply } from '../../src/resp/reply.js';
 import { ReplyWriter } from '../../src/resp/writer.js';
 import { FormatError } from '../../src/util/bytes.js';
@@ -20,7 +25,7 @@ function atOnce(reply: Reply, dialect: Dialect): Buffer {
 function stepwise(reply: Reply, dialect: Dialect): Buffer {
   const out = new ReplyWriter();
   const pieces: Buffer[] = [];
-  for (const handedOn of encodeSteps(reply, dialect, out))
+  for (const handedOn of encodeIncrementally(reply, dialect, out))
     pieces.push(out.take(), handedOn ?? Buffer.alloc(0));
   const last = out.take();
   assert.ok(last.length > 0, 'nothing is left for the last part');
@@ -46,9 +51,12 @@ function bothForms(
   one: (at: number) => Reply,
 ) {
   if (kind === 'array' || kind === 'set')
-    return [listOf(kind, repeated(count, one)), { kind, items: [...repeated(count, one)] }] as const;
+    return [buildList(kind, repeated(count, one)), { kind, items: [...repeated(count, one)] }] as const;
   const entry = (at: number): readonly [Reply, Reply] => [one(2 * at), one(2 * at + 1)];
-  return [entriesOf(kind, repeated(count, entry)), { kind, entries: [...repeated(count, entry)] }] as const;
+  return [
+    buildEntries(kind, repeated(count, entry)),
+    { kind, entries: [...repeated(count, entry)] },
+  ] as const;
 }
 
 for (const [name, one] of Object.entries(elements)) {
@@ -62,7 +70,7 @@ for (const [name, one] of Object.entries(elements)) {
         const [packed, plain] = bothForms(kind, count, one);
         assert.ok(isPacked(packed));
         const sent = atOnce(plain, 'peer');
-        const reader = new PartsReader();
+        const reader = new ChunkedReplyReader();
         let carried: Reply | undefined;
         for (let at = 0; at < sent.length; ) {
           assert.equal(carried, undefined);
@@ -77,7 +85,7 @@ for (const [name, one] of Object.entries(elements)) {
           for (const reply of [packed, carried]) {
             assert.ok(stepwise(reply, dialect).equals(expected));
             assert.ok(atOnce(reply, dialect).equals(expected));
-            assert.ok(replyBytes(reply) >= expected.length);
+            assert.ok(estimateReplyBytes(reply) >= expected.length);
           }
         }
       },
@@ -87,15 +95,15 @@ for (const [name, one] of Object.entries(elements)) {
 }
 
 test('few elements are plain data', () => {
-  assert.deepEqual(listOf('set', [integer(1)]), { kind: 'set', items: [integer(1)] });
-  assert.deepEqual(entriesOf('map', []), { kind: 'map', entries: [] });
+  assert.deepEqual(buildList('set', [integer(1)]), { kind: 'set', items: [integer(1)] });
+  assert.deepEqual(buildEntries('map', []), { kind: 'map', entries: [] });
 });
 
 test('a reply with more in it than it announced is refused', () => {
-  const sent = atOnce(listOf('array', repeated(PACKED_MIN, integer)), 'peer');
+  const sent = atOnce(buildList('array', repeated(PACKED_MIN, integer)), 'peer');
   for (const more of [':1\r\n', ':1']) {
-    assert.throws(() => new PartsReader().next(Buffer.concat([sent, Buffer.from(more)])), FormatError);
-    const reader = new PartsReader();
+    assert.throws(() => new ChunkedReplyReader().next(Buffer.concat([sent, Buffer.from(more)])), FormatError);
+    const reader = new ChunkedReplyReader();
     reader.next(sent);
     assert.throws(() => reader.next(Buffer.from(more)), FormatError);
   }
@@ -103,16 +111,16 @@ test('a reply with more in it than it announced is refused', () => {
 
 test('lists that are joined keep their order, packed or not', () => {
   const lists = [3, PACKED_MIN, 0, 5, PACKED_MIN + 1].map((count, list) =>
-    listOf(
+    buildList(
       'array',
       repeated(count, (at) => bulk(`${list}:${at}`)),
     ),
   );
-  const whole = joined('array', lists);
+  const whole = concatLists('array', lists);
   assert.ok(isPacked(whole));
   const items = lists.flatMap((list) => ('items' in list ? list.items : []));
   assert.deepEqual(atOnce(whole, 2), atOnce({ kind: 'array', items }, 2));
-  assert.deepEqual(joined('array', [lists[0]!, lists[2]!, lists[3]!]), {
+  assert.deepEqual(concatLists('array', [lists[0]!, lists[2]!, lists[3]!]), {
     kind: 'array',
     items: [...repeated(3, (at) => bulk(`0:${at}`)), ...repeated(5, (at) => bulk(`3:${at}`))],
   });

@@ -17,7 +17,7 @@ test('a push leaves at once, and waits for no reply to come', () => {
   connection.push(note('b'));
   settle();
   assert.equal(stream.text, written('a') + written('b'));
-  asked[0]!.answer(simple('DONE'));
+  asked[0]!.reply(simple('DONE'));
   settle();
   assert.equal(stream.text, `${written('a')}${written('b')}+DONE\r\n`);
 });
@@ -26,15 +26,15 @@ test('a push never comes before what was answered before it, also where that wai
   const { stream, connection, asked, send, settle } = bench();
   send('first\r\nsecond\r\nthird\r\n');
   settle();
-  asked[1]!.answer(simple('TWO'));
+  asked[1]!.reply(simple('TWO'));
   connection.push(note('a'));
   connection.push(note('b'));
   settle();
   assert.equal(stream.text, '');
-  asked[0]!.answer(simple('ONE'));
+  asked[0]!.reply(simple('ONE'));
   settle();
   assert.equal(stream.text, `+ONE\r\n+TWO\r\n${written('a')}${written('b')}`);
-  asked[2]!.answer(simple('THREE'));
+  asked[2]!.reply(simple('THREE'));
   settle();
   assert.match(stream.text, /\+THREE\r\n$/);
 });
@@ -47,7 +47,7 @@ test('what is pushed behind everything waits for the replies to come, and later 
   connection.push(note('later'));
   settle();
   assert.equal(stream.text, '');
-  asked[0]!.answer(simple('1'));
+  asked[0]!.reply(simple('1'));
   settle();
   assert.equal(stream.text, `+1\r\n${written('own')}${written('later')}`);
 });
@@ -58,7 +58,7 @@ test('a push never falls into a large reply that leaves in steps', () => {
   send('large\r\n');
   settle();
   const items = Array.from({ length: 100 }, (_, at) => bulk(`${at % 10}`.repeat(10_000)));
-  asked[0]!.answer({ kind: 'array', items });
+  asked[0]!.reply({ kind: 'array', items });
   settle();
   const begun = stream.text.length;
   assert.ok(begun > 0 && begun < 900_000, `${begun}`);
@@ -87,7 +87,7 @@ test('who leaves too much of it unread is cut off; large replies count against a
   stream.holding = true;
   send('large\r\n');
   settle();
-  asked[0]!.answer(bulk('x'.repeat(50_000)));
+  asked[0]!.reply(bulk('x'.repeat(50_000)));
   for (let count = 0; count < 9; count++) connection.push(note('y'.repeat(1000)));
   settle();
   assert.deepEqual(cuts, []);
@@ -114,7 +114,7 @@ test('a connection that closes sends what was pushed before, and nothing after',
   connection.push(note('before'), true);
   connection.closeAfterReplies();
   connection.push(note('after'));
-  asked[0]!.answer(simple('OK'));
+  asked[0]!.reply(simple('OK'));
   settle();
   assert.equal(stream.text, `+OK\r\n${written('before')}`);
   assert.ok(stream.ended);

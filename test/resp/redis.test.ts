@@ -92,11 +92,11 @@ async function startOurs(t: TestContext, authenticated: boolean): Promise<number
     open: (connection) => {
       connection.authenticated = authenticated;
       return {
-        execute: (argv, answer) => {
+        execute: (argv, reply) => {
           if (argv[0]!.toString() === 'QUIT') connection.closeAfterReplies();
-          if (argv[0]!.toString() === 'QUIT') answer({ kind: 'simple', text: 'OK' });
-          else if (argv.length === 2) answer(bulk(argv[1]!));
-          else answer(error("ERR wrong number of arguments for 'echo' command"));
+          if (argv[0]!.toString() === 'QUIT') reply({ kind: 'simple', text: 'OK' });
+          else if (argv.length === 2) reply(bulk(argv[1]!));
+          else reply(error("ERR wrong number of arguments for 'echo' command"));
           return 'go';
         },
         closed: () => {},

@@ -21,13 +21,13 @@ interface World {
 /** PING, ECHO x, BIG n, LATER (answered by hand), QUIT. */
 function handler(connection: Connection, world: Pick<World, 'late' | 'closings'>): RequestHandler {
   return {
-    execute: (argv, answer) => {
+    execute: (argv, reply) => {
       const name = argv[0]!.toString().toUpperCase();
       if (name === 'QUIT') connection.closeAfterReplies();
-      if (name === 'LATER') world.late.push(answer);
-      else if (name === 'ECHO') answer(bulk(argv[1]!));
-      else if (name === 'BIG') answer(bulk(Buffer.alloc(Number(argv[1]), 'x')));
-      else answer(name === 'PING' ? simple('PONG') : OK);
+      if (name === 'LATER') world.late.push(reply);
+      else if (name === 'ECHO') reply(bulk(argv[1]!));
+      else if (name === 'BIG') reply(bulk(Buffer.alloc(Number(argv[1]), 'x')));
+      else reply(name === 'PING' ? simple('PONG') : OK);
       return 'go';
     },
     closed: () => {
@@ -160,14 +160,14 @@ test('a bound below what the socket itself buffers stalls nothing', async (t) =>
 
 test('a client that never reads is cut, the others go on', async (t) => {
   const { server, late, closings } = await start(t, {
-    limits: { ...DEFAULT_CONNECTION_LIMITS, replyBytesFirst: 1, replyBytesMax: 5_000_000 },
+    limits: { ...DEFAULT_CONNECTION_LIMITS, replyBytesInitialEstimate: 1, replyBytesMax: 5_000_000 },
   });
   const isInstalling = await Client.connect(server.port);
   const other = await Client.connect(server.port);
   isInstalling.socket.pause();
   isInstalling.send('LATER\r\n'.repeat(100));
   await eventually(() => late.length === 100);
-  for (const answer of late) answer(bulk(Buffer.alloc(1_000_000)));
+  for (const reply of late) reply(bulk(Buffer.alloc(1_000_000)));
   other.send('PING\r\n');
   assert.equal(await other.until((one) => one.received !== ''), '+PONG\r\n');
   assert.equal(closings.count, 1);
@@ -215,9 +215,9 @@ test('five hundred idle connections stay, and cost no work', async (t) => {
 });
 
 function certificate(t: TestContext): { key: Buffer; cert: Buffer } | undefined {
-  const folder = mkdtempSync(join(tmpdir(), 'talus-resp-'));
-  t.after(() => rmSync(folder, { recursive: true, force: true }));
-  const [key, cert] = [join(folder, 'key.pem'), join(folder, 'cert.pem')];
+  const directory = mkdtempSync(join(tmpdir(), 'talus-resp-'));
+  t.after(() => rmSync(directory, { recursive: true, force: true }));
+  const [key, cert] = [join(directory, 'key.pem'), join(directory, 'cert.pem')];
   try {
     execFileSync(
       'openssl',
@@ -255,8 +255,8 @@ test('TLS: served, counted, half-closed, refused when full', async (t) => {
   const client = connect();
   client.send('PING\r\n');
   assert.equal(await client.until((one) => one.received !== ''), '+PONG\r\n');
-  const refused = connect();
-  assert.equal(await refused.all(), '');
+  const rejected = connect();
+  assert.equal(await rejected.all(), '');
   assert.equal(server.counters().connectionsRejected, 1);
   client.socket.end(Buffer.from('ECHO bye\r\n'));
   assert.equal(await client.all(), '+PONG\r\n$3\r\nbye\r\n');

@@ -1,18 +1,18 @@
 /** Answers of many clients leave behind the last request of a turn of the event loop, those of a few at once. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Answered, ReplyBatcher } from '../../src/resp/reply-batcher.js';
+import { type BatchedClient, ReplyBatcher } from '../../src/resp/reply-batcher.js';
 
 /** `ask` answers each client once and says who was sent something before the turn ended. */
 function world(clients: number): { ask: () => number; endTurn: () => void; sent: number[] } {
   const deferred: (() => void)[] = [];
   const sent: number[] = new Array(clients).fill(0);
   const together = new ReplyBatcher((run) => void deferred.push(run));
-  const answered = sent.map((_, id): Answered => ({ round: 0, send: () => void sent[id]!++ }));
+  const replied = sent.map((_, id): BatchedClient => ({ round: 0, send: () => void sent[id]!++ }));
   const all = (): number => sent.reduce((sum, one) => sum + one, 0);
   const ask = (): number => {
     const before = all();
-    for (const client of answered) together.send(client);
+    for (const client of replied) together.send(client);
     return all() - before;
   };
   const endTurn = (): void => {

@@ -23,14 +23,14 @@ interface Clients {
 /** Ten clients that share turns of so many requests. */
 function clients(requestsMax = A_TURN): Clients {
   const deferred: (() => void)[] = [];
-  const turns = new FairScheduler((run) => void deferred.push(run), requestsMax);
+  const scheduler = new FairScheduler((run) => void deferred.push(run), requestsMax);
   const taken: number[] = new Array(CLIENTS).fill(0);
   const all = (): number => taken.reduce((sum, one) => sum + one, 0);
   const connections = taken.map((_, id) => {
     const handler: RequestHandler = {
-      execute: (_argv, answer) => {
+      execute: (_argv, reply) => {
         taken[id]!++;
-        answer(OK);
+        reply(OK);
         return 'go';
       },
       closed: () => {},
@@ -40,7 +40,7 @@ function clients(requestsMax = A_TURN): Clients {
       remoteAddress: 'a:1',
       localAddress: 'b:2',
       limits: DEFAULT_CONNECTION_LIMITS,
-      turns,
+      scheduler,
     };
     return new Connection(new FakeStream(), options, () => handler);
   });
@@ -98,37 +98,37 @@ test('clients whose pipelines never end keep nobody waiting for more than a turn
 test('an answer that comes later leaves when the callback that brought it returns, and what was held up behind it goes on', () => {
   const deferred: (() => void)[] = [];
   const atItsEnd: (() => void)[] = [];
-  const turns = new FairScheduler(
+  const scheduler = new FairScheduler(
     (run) => void deferred.push(run),
     A_TURN,
     (run) => void atItsEnd.push(run),
   );
-  const answers: (() => void)[] = [];
+  const replies: (() => void)[] = [];
   const stream = new FakeStream();
   const handler: RequestHandler = {
-    execute: (_argv, answer) => {
-      answers.push(() => answer(OK));
+    execute: (_argv, reply) => {
+      replies.push(() => reply(OK));
       return 'go';
     },
     closed: () => {},
   };
   const limits = { ...DEFAULT_CONNECTION_LIMITS, requestsInFlightMax: 2 };
-  const options = { id: 1, remoteAddress: 'a:1', localAddress: 'b:2', limits, turns };
+  const options = { id: 1, remoteAddress: 'a:1', localAddress: 'b:2', limits, scheduler };
   const connection = new Connection(stream, options, () => handler);
   const end = (queue: (() => void)[]): void => {
     for (const run of queue.splice(0)) run();
   };
   connection.received(requests(1));
-  answers.shift()!();
+  replies.shift()!();
   end(atItsEnd);
   assert.equal(connection.requestsInFlight, 0, 'sent without a turn');
   assert.equal(deferred.length, 0);
   connection.received(requests(3));
-  assert.equal(answers.length, 2);
-  answers.shift()!();
+  assert.equal(replies.length, 2);
+  replies.shift()!();
   end(atItsEnd);
   end(deferred);
-  assert.equal(answers.length, 2, 'the third is taken up in place of the first');
+  assert.equal(replies.length, 2, 'the third is taken up in place of the first');
 });
 
 for (const way of ['defer', 'flush', 'runInOrder'] as const)

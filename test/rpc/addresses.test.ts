@@ -29,8 +29,8 @@ interface NodeOptions extends Pick<GrpcTransportOptions, 'runMarks' | 'hostNames
 
 async function startNode(t: TestContext, nodeId: number, boot: Boot, options: NodeOptions = {}) {
   const env = loopbackEnv();
-  const book = new AddressBook();
-  const own = { nodeId, bootNumber: boot.number, host, peerPort: 0, managerPort: 0 };
+  const addressBook = new AddressBook();
+  const ownLocation = { nodeId, bootNumber: boot.number, host, peerPort: 0, managerPort: 0 };
   const warnings: string[] = [];
   const log = {
     ...env.log,
@@ -38,15 +38,23 @@ async function startNode(t: TestContext, nodeId: number, boot: Boot, options: No
   };
   const outdated: string[] = [];
   const transport = new GrpcTransport({
-    ...{ env: { ...env, log }, security, book, limits: { connectTimeoutMs: 30_000 }, ...options },
-    identity: { clusterId: 'test', nodeId, boot, location: own },
-    outdated: (why) => void outdated.push(why),
+    ...{ env: { ...env, log }, security, addressBook, limits: { connectTimeoutMs: 30_000 }, ...options },
+    identity: { clusterId: 'test', nodeId, boot, location: ownLocation },
+    onOutdated: (reason) => void outdated.push(reason),
   });
   const pmAddresses = new Set<string>();
   const discovery = new Discovery({
-    ...{ env, security, book, own, clusterId: 'test', bootId: boot.id, seeds: options.seeds ?? [] },
-    peerAddresses: () => transport.dialledAddresses,
-    isComplete: () => transport.areAllUp,
+    ...{
+      env,
+      security,
+      addressBook,
+      ownLocation,
+      clusterId: 'test',
+      bootId: boot.id,
+      seeds: options.seeds ?? [],
+    },
+    peerAddresses: () => transport.dialedAddresses,
+    isFullyConnected: () => transport.areAllPeersUp,
     pmAddress: () => options.pmAddress,
     onPmAddress: (address) => void pmAddresses.add(address),
   });
@@ -57,7 +65,7 @@ async function startNode(t: TestContext, nodeId: number, boot: Boot, options: No
     transport,
     exchangeAddresses: discovery.handle,
   });
-  own.peerPort = server.port;
+  ownLocation.peerPort = server.port;
   let closing: Promise<void> | undefined;
   const close = (): Promise<void> => {
     discovery.close();
@@ -87,14 +95,14 @@ test('a peer that has moved is dialed at the address in its greeting', limit, as
   one.transport.setPeers(topology);
   const moved = await startNode(t, 2, boot(2));
   moved.transport.setPeers(topology);
-  await eventually(() => one.transport.areAllUp);
+  await eventually(() => one.transport.areAllPeersUp);
   one.transport.setPeers(topology);
-  assert.deepEqual([one.transport.areAllUp, one.transport.dialledAddresses], [true, [moved.at]]);
+  assert.deepEqual([one.transport.areAllPeersUp, one.transport.dialedAddresses], [true, [moved.at]]);
   // A member is dialed even if another node has taken over its address in the topology.
   one.transport.setPeers([one.address], [], [1, 2]);
-  assert.deepEqual(one.transport.dialledAddresses, [moved.at]);
+  assert.deepEqual(one.transport.dialedAddresses, [moved.at]);
   one.transport.setPeers([one.address], [2], [1]);
-  assert.deepEqual(one.transport.dialledAddresses, []);
+  assert.deepEqual(one.transport.dialedAddresses, []);
 });
 
 test('any subset of nodes may move, if each moved node is given one reachable address', limit, async (t) => {
@@ -119,9 +127,9 @@ test('any subset of nodes may move, if each moved node is given one reachable ad
       nodes[id - 1] = node;
       running.push(node);
     }
-    await eventually(() => nodes.every(({ transport }) => transport.areAllUp));
+    await eventually(() => nodes.every(({ transport }) => transport.areAllPeersUp));
     const others = nodes.slice(1).map(({ at }) => at);
-    assert.deepEqual([...nodes[0]!.transport.dialledAddresses].sort(), others.sort());
+    assert.deepEqual([...nodes[0]!.transport.dialedAddresses].sort(), others.sort());
   }
 });
 
@@ -157,9 +165,9 @@ test('a reported address is tried first, but never displaces the one that a peer
   });
   const ports = (number: number) =>
     book.candidates(2, { nodeId: 2, host, port: 1, boot: boot(number) }).map(({ port }) => port);
-  book.noteGreeting(location(5, 2));
-  book.noteReport(location(6, 3));
-  book.noteReport(location(4, 4));
+  book.recordAnnounced(location(5, 2));
+  book.recordReported(location(6, 3));
+  book.recordReported(location(4, 4));
   assert.deepEqual([ports(4), ports(5), ports(6)], [[3, 2], [3, 2, 1], [1]]);
 });
 
@@ -170,21 +178,21 @@ test(
     const [one, original] = [await startNode(t, 1, boot(1)), await startNode(t, 2, boot(1))];
     const topology = [one.address, original.address];
     for (const { transport } of [one, original]) transport.setPeers(topology);
-    await eventually(() => one.transport.areAllUp && original.transport.areAllUp);
+    await eventually(() => one.transport.areAllPeersUp && original.transport.areAllPeersUp);
     const clone = await startNode(t, 2, boot(2));
     clone.transport.setPeers(topology);
     await eventually(() => clone.warnings.some((text) => /start 2 may be a clone/.test(text)));
-    assert.deepEqual([one.transport.dialledAddresses, clone.transport.areAllUp], [[original.at], false]);
+    assert.deepEqual([one.transport.dialedAddresses, clone.transport.areAllPeersUp], [[original.at], false]);
     // The original can still reconnect.
     await clone.close();
     original.transport.setPeers([]);
     original.transport.setPeers(topology);
-    await eventually(() => original.transport.areAllUp || original.outdated.length > 0);
+    await eventually(() => original.transport.areAllPeersUp || original.outdated.length > 0);
     assert.deepEqual(original.outdated, []);
     const successor = await startNode(t, 2, boot(2));
     successor.transport.setPeers(topology);
     await original.close();
-    await eventually(() => one.transport.areAllUp && one.transport.dialledAddresses[0] === successor.at);
+    await eventually(() => one.transport.areAllPeersUp && one.transport.dialedAddresses[0] === successor.at);
   },
 );
 
@@ -196,7 +204,7 @@ test("a peer repeats a node's last run mark to that node's next process", limit,
       own: undefined as RunMark | undefined,
       onAdvance: () => {},
       lastSeen: (peer) => seen.get(peer),
-      noteSeen: (peer, mark) => void seen.set(peer, mark),
+      recordSeen: (peer, mark) => void seen.set(peer, mark),
       checkOwn: (_peer, mark) => void checked.push(mark),
     } satisfies RunMarks;
     return { runMarks, seen, checked };
@@ -211,7 +219,7 @@ test("a peer repeats a node's last run mark to that node's next process", limit,
   await eventually(() => ofPeer.seen.get(2)?.tick === 7);
   await first.close();
   peer.transport.setPeers([(await startNode(t, 2, boot(2), ofSecond)).address]);
-  await eventually(() => peer.transport.areAllUp);
+  await eventually(() => peer.transport.areAllPeersUp);
   assert.deepEqual(ofSecond.checked[0], { ...boot(1), tick: 7 });
 });
 
@@ -231,7 +239,7 @@ test(
     });
     const two = await startNode(t, 2, boot(1));
     one.transport.setPeers([{ ...two.address, host: 'localhost' }]);
-    await eventually(() => one.transport.areAllUp);
+    await eventually(() => one.transport.areAllPeersUp);
     assert.match(one.warnings[0]!, /cannot resolve localhost: EAI_AGAIN/);
   },
 );

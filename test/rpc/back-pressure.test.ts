@@ -10,7 +10,7 @@ import { loadSecurity } from '../../src/rpc/security/credentials.js';
 import { GrpcTransport } from '../../src/rpc/transport/grpc-transport.js';
 import { writeHello } from '../../src/rpc/transport/handshake.js';
 import { defaultLimits } from '../../src/rpc/transport/limits.js';
-import type { DialledLane } from '../../src/rpc/transport/transport.js';
+import type { DialedStreamKind } from '../../src/rpc/transport/transport.js';
 import { eventually, loopbackEnv } from './loopback.js';
 
 const limit = { timeout: 20_000 };
@@ -32,7 +32,7 @@ async function startReader(mute?: string) {
     calls.set(name, call);
     messages.set(name, []);
     call.on('error', () => {});
-    if (name !== mute) call.sendMetadata(answer(call.metadata));
+    if (name !== mute) call.sendMetadata(reply(call.metadata));
   };
   const server = new Server();
   server.addService(service, {
@@ -49,7 +49,7 @@ async function startReader(mute?: string) {
   return { port, dials: () => dials, calls, messages, read, close: () => server.forceShutdown() };
 }
 
-function answer(hello: Metadata): Metadata {
+function reply(hello: Metadata): Metadata {
   const [boot, sequence] = String(hello.get('talus-connection')[0]).split('.');
   const metadata = loadSecurity({}).callMetadata();
   return writeHello(metadata, { clusterId: 'test', nodeId: 2 }, { boot: boot!, sequence: Number(sequence) });
@@ -86,13 +86,13 @@ async function startPair(
 const chunk = Buffer.alloc(256 * 1024, 1);
 
 /** Sends chunks until the lane refuses; answers how many it took. */
-async function clog(transport: GrpcTransport, lane: DialledLane): Promise<number> {
+async function clog(transport: GrpcTransport, lane: DialedStreamKind): Promise<number> {
   let taken = 0;
   // Full for several turns: neither the queue nor what HTTP/2 takes by itself has room left.
-  for (let refusals = 0; refusals < 20; ) {
+  for (let rejections = 0; rejections < 20; ) {
     if (transport.send(2, lane, chunk)) taken++;
     else {
-      refusals++;
+      rejections++;
       await new Promise((resolve) => setTimeout(resolve, 2));
     }
   }

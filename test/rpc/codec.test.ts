@@ -3,11 +3,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import type { Entry, Message } from '../../src/raft/message.js';
-import { createCodec, type GroupMessage } from '../../src/rpc/codec/raft-codec.js';
+import { createRaftCodec, type GroupMessage } from '../../src/rpc/codec/raft-codec.js';
 import { decodeEntries, encodeEntries } from '../../src/storage/binlog/entry-codec.js';
 import { FormatError } from '../../src/util/bytes.js';
 
-const codec = createCodec({ encodeEntries, decodeEntries });
+const codec = createRaftCodec({ encodeEntries, decodeEntries });
 
 const number = fc.oneof(fc.nat(300), fc.maxSafeNat());
 const member = fc.oneof(
@@ -70,19 +70,19 @@ const message: fc.Arbitrary<Message> = fc.oneof(
     commit: number,
     readRound: number,
     sentAtMs: clock,
-    sleep: flag,
+    quiesce: flag,
   }),
   fc.record({
     ...envelope,
     kind: fc.constant('heartbeatReply'),
     readRound: number,
     sentAtMs: clock,
-    asleep: flag,
+    quiesced: flag,
   }),
   fc.record({
     ...envelope,
     kind: fc.constant('snapshot'),
-    mark: fc.record({ index: number, term: number, configuration }),
+    metadata: fc.record({ index: number, term: number, configuration }),
   }),
   fc.record({ ...envelope, kind: fc.constantFrom('timeoutNow', 'wake') }),
   fc.record({ ...envelope, kind: fc.constant('readIndex'), context: number }),
@@ -119,10 +119,10 @@ test('a message cut anywhere, or with a byte changed, is another message or a Fo
     fc.property(frames, fc.nat(), fc.integer({ min: 1, max: 255 }), (list, place, change) => {
       const bytes = codec.encodeFrames(list);
       const at = place % bytes.length;
-      decodesOrRefuses(bytes.subarray(0, at));
+      decodesOrRejects(bytes.subarray(0, at));
       const changed = Buffer.from(bytes);
       changed[at]! ^= change;
-      decodesOrRefuses(changed);
+      decodesOrRejects(changed);
     }),
     { numRuns: 1000 },
   );
@@ -131,14 +131,14 @@ test('a message cut anywhere, or with a byte changed, is another message or a Fo
 test('noise is another message or a FormatError', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), (noise) => {
-      decodesOrRefuses(Buffer.from(noise));
-      decodesOrRefuses(Buffer.concat([Buffer.of(1), noise]));
+      decodesOrRejects(Buffer.from(noise));
+      decodesOrRejects(Buffer.concat([Buffer.of(1), noise]));
     }),
     { numRuns: 2000 },
   );
 });
 
-function decodesOrRefuses(bytes: Buffer): void {
+function decodesOrRejects(bytes: Buffer): void {
   try {
     codec.decodeFrames(bytes);
   } catch (error) {
@@ -152,8 +152,8 @@ test('a version that we do not know is refused', () => {
 });
 
 test('a list of members longer than its message takes no memory', () => {
-  const mark = { index: 1, term: 1, configuration: noMembers };
-  const bytes = codec.encodeFrames([{ groupId: 1, message: { ...head, kind: 'snapshot', mark } }]);
+  const metadata = { index: 1, term: 1, configuration: noMembers };
+  const bytes = codec.encodeFrames([{ groupId: 1, message: { ...head, kind: 'snapshot', metadata } }]);
   // The four counts are the last four bytes: make the first of them enormous.
   const lie = Buffer.concat([bytes.subarray(0, -4), Buffer.of(0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x07, 0)]);
   assert.throws(() => codec.decodeFrames(lie), FormatError);
@@ -186,7 +186,7 @@ function append(list: readonly Entry[], to = 2): GroupMessage {
 
 test('a run that goes to several followers is encoded once', () => {
   let encodings = 0;
-  const counting = createCodec({
+  const counting = createRaftCodec({
     decodeEntries,
     encodeEntries: (list) => {
       encodings++;
@@ -199,7 +199,7 @@ test('a run that goes to several followers is encoded once', () => {
   const [decoded] = counting.decodeFrames(counting.encodeFrames([append(log.slice(0, 9))]));
   assert.equal(encodings, 2, 'a shorter run is another run');
   assert.equal(decoded!.message.kind === 'append' && decoded!.message.entries.length, 9);
-  counting.forgetRuns();
+  counting.clearRunCache();
   counting.encodeFrames([append(log.slice(0, 9))]);
   assert.equal(encodings, 3, 'what is forgotten is kept by nobody');
 });

@@ -14,7 +14,7 @@ import {
   requireSafeListen,
   type Security,
 } from '../../src/rpc/security/credentials.js';
-import { followSecretFiles } from '../../src/rpc/security/secret-files.js';
+import { watchSecretFiles } from '../../src/rpc/security/secret-files.js';
 import { realEnv } from '../pm/real.js';
 import { eventually, joinAll, loopbackEnv, startNode, textsOf, ups } from './loopback.js';
 
@@ -39,10 +39,13 @@ test('beyond loopback only with a token or TLS, and the error says what to do', 
 
 test('only the right token is admitted', () => {
   const guarded = loadSecurity({ clusterToken: 'secret' });
-  assert.ok(guarded.admits(guarded.callMetadata()));
-  assert.ok(!guarded.admits(new Metadata()));
-  assert.ok(!guarded.admits(loadSecurity({ clusterToken: 'Secret' }).callMetadata()));
-  assert.ok(loadSecurity({}).admits(guarded.callMetadata()), 'a token that nobody asked for does no harm');
+  assert.ok(guarded.isAuthorized(guarded.callMetadata()));
+  assert.ok(!guarded.isAuthorized(new Metadata()));
+  assert.ok(!guarded.isAuthorized(loadSecurity({ clusterToken: 'Secret' }).callMetadata()));
+  assert.ok(
+    loadSecurity({}).isAuthorized(guarded.callMetadata()),
+    'a token that nobody asked for does no harm',
+  );
 });
 
 test('a token that can not travel in a header is refused, and not shown', () => {
@@ -58,7 +61,8 @@ test('a token that can not travel in a header is refused, and not shown', () => 
 
 test('a token is changed without a moment at which two processes refuse each other', () => {
   const [one, other] = [loadSecurity({ clusterToken: 'old' }), loadSecurity({ clusterToken: 'old' })];
-  const understand = (): boolean => one.admits(other.callMetadata()) && other.admits(one.callMetadata());
+  const understand = (): boolean =>
+    one.isAuthorized(other.callMetadata()) && other.isAuthorized(one.callMetadata());
   for (const step of ['old\nnew', 'new\nold', 'new']) {
     assert.ok(one.renewToken(step));
     assert.ok(understand(), `one is at ${JSON.stringify(step)}, the other is not`);
@@ -66,7 +70,7 @@ test('a token is changed without a moment at which two processes refuse each oth
     assert.ok(understand(), step);
     assert.equal(other.renewToken(step), false);
   }
-  assert.ok(!one.admits(loadSecurity({ clusterToken: 'old' }).callMetadata()));
+  assert.ok(!one.isAuthorized(loadSecurity({ clusterToken: 'old' }).callMetadata()));
   for (const bad of ['', 'with space', 'a\nb\nc']) assert.throws(() => one.renewToken(bad), /cluster-token/);
   assert.ok(understand(), 'what can not be used changes nothing');
 });
@@ -88,14 +92,14 @@ test('mutual TLS: the cluster speaks, and neither a stranger nor a plain connect
   timeout: 30_000,
   skip: openssl ? false : 'needs openssl',
 }, async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'talus-tls-'));
-  const ours = { tls: certificate(folder, 'ours') };
-  const theirs = { tls: certificate(folder, 'theirs') };
+  const directory = mkdtempSync(join(tmpdir(), 'talus-tls-'));
+  const ours = { tls: certificate(directory, 'ours') };
+  const theirs = { tls: certificate(directory, 'theirs') };
   const [one, two] = [await startNode(1, { security: ours }), await startNode(2, { security: ours })];
   const [stranger, plain] = [await startNode(3, { security: theirs }), await startNode(4)];
   t.after(async () => {
     for (const node of [one, two, stranger, plain]) await node.close();
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   });
   await joinAll(one, two);
   stranger.transport.setPeers([one.address]);
@@ -111,13 +115,13 @@ test('certificates of another authority count from when their files hold them, w
   timeout: 30_000,
   skip: openssl ? false : 'needs openssl',
 }, async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'talus-tls-'));
-  const [old, next] = [certificate(folder, 'old'), certificate(folder, 'next')];
+  const directory = mkdtempSync(join(tmpdir(), 'talus-tls-'));
+  const [old, next] = [certificate(directory, 'old'), certificate(directory, 'next')];
   const [one, two] = [
     await startNode(1, { security: { tls: old } }),
     await startNode(2, { security: { tls: next } }),
   ];
-  const endSecretFiles = followSecretFiles(
+  const endSecretFiles = watchSecretFiles(
     { tlsCertFile: old.certFile, tlsKeyFile: old.keyFile, tlsCaFile: old.caFile },
     one.security,
     { ...loopbackEnv(), after: (_delayMs, run) => loopbackEnv().after(10, run) },
@@ -125,7 +129,7 @@ test('certificates of another authority count from when their files hold them, w
   t.after(async () => {
     endSecretFiles();
     for (const node of [one, two]) await node.close();
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   });
   const joined = joinAll(one, two);
   writeFileSync(old.keyFile, 'no key');
@@ -138,33 +142,33 @@ test('certificates of another authority count from when their files hold them, w
 test('a command without TLS at a PM with it, and the other way round, is told what to change', {
   skip: openssl ? false : 'needs openssl',
 }, async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'talus-tls-'));
-  const secure = loadSecurity({ tls: certificate(folder, 'ours') });
-  const stranger = loadSecurity({ tls: certificate(folder, 'theirs') });
+  const directory = mkdtempSync(join(tmpdir(), 'talus-tls-'));
+  const secure = loadSecurity({ tls: certificate(directory, 'ours') });
+  const stranger = loadSecurity({ tls: certificate(directory, 'theirs') });
   const plain = loadSecurity({});
-  t.after(() => rmSync(folder, { recursive: true }));
-  const answer = async (server: Security, client: Security): Promise<string> => {
+  t.after(() => rmSync(directory, { recursive: true }));
+  const reply = async (server: Security, client: Security): Promise<string> => {
     const pm = new Server();
     const port = await new Promise<number>((resolve) =>
-      pm.bindAsync('127.0.0.1:0', server.serverCredentials, (_why, bound) => resolve(bound)),
+      pm.bindAsync('127.0.0.1:0', server.serverCredentials, (_reason, bound) => resolve(bound)),
     );
     const admin = new AdminClient({ addresses: [`127.0.0.1:${port}`], security: client, env: realEnv });
     const said = await admin.listNodes().then(
       () => 'nothing',
-      (why: Error) => why.message,
+      (reason: Error) => reason.message,
     );
     admin.close();
     pm.forceShutdown();
     return said;
   };
-  assert.match(await answer(secure, plain), /^the PM at 127\.0\.0\.1:\d+ may want TLS: name --tls-cert-file/);
-  assert.match(await answer(plain, secure), /speaks without TLS: leave out --tls-cert-file/);
-  assert.match(await answer(secure, stranger), /don't trust each other/);
+  assert.match(await reply(secure, plain), /^the PM at 127\.0\.0\.1:\d+ may want TLS: name --tls-cert-file/);
+  assert.match(await reply(plain, secure), /speaks without TLS: leave out --tls-cert-file/);
+  assert.match(await reply(secure, stranger), /don't trust each other/);
 });
 
 /** An authority called `name` and one certificate for 127.0.0.1 that it signed. */
-function certificate(folder: string, name: string) {
-  const path = (suffix: string) => join(folder, `${name}-${suffix}`);
+function certificate(directory: string, name: string) {
+  const path = (suffix: string) => join(directory, `${name}-${suffix}`);
   const run = (...args: string[]) => execFileSync('openssl', args, { stdio: 'ignore' });
   const newKey = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes'];
   run(

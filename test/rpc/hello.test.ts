@@ -29,32 +29,32 @@ function helloOf(security: { clusterToken?: string }, clusterId: string, nodeId:
 test('the refusals of the Hello', limit, async (t) => {
   const node = await startNode(1, { security: token });
   t.after(() => node.close());
-  const refusal = async (metadata: Metadata) => {
+  const rejection = async (metadata: Metadata) => {
     const { code, details } = await outcomeOf(node, metadata);
     return [code, details];
   };
-  assert.deepEqual(await refusal(helloOf({}, 'test', 2)), [
+  assert.deepEqual(await rejection(helloOf({}, 'test', 2)), [
     status.UNAUTHENTICATED,
     'wrong or missing cluster token',
   ]);
-  assert.equal((await refusal(helloOf({ clusterToken: 'other' }, 'test', 2)))[0], status.UNAUTHENTICATED);
-  assert.deepEqual(await refusal(helloOf(token, 'elsewhere', 2)), [
+  assert.equal((await rejection(helloOf({ clusterToken: 'other' }, 'test', 2)))[0], status.UNAUTHENTICATED);
+  assert.deepEqual(await rejection(helloOf(token, 'elsewhere', 2)), [
     status.FAILED_PRECONDITION,
     'cluster elsewhere, this is test',
   ]);
-  assert.deepEqual(await refusal(helloOf(token, 'test', 1)), [
+  assert.deepEqual(await rejection(helloOf(token, 'test', 1)), [
     status.FAILED_PRECONDITION,
     'node 1 is myself',
   ]);
   const newer = helloOf(token, 'test', 2);
   newer.set('talus-protocol', String(PEER_PROTOCOL_VERSION + 1));
-  assert.deepEqual(await refusal(newer), [
+  assert.deepEqual(await rejection(newer), [
     status.FAILED_PRECONDITION,
     `peer protocol ${PEER_PROTOCOL_VERSION + 1}, want ${PEER_PROTOCOL_VERSION}`,
   ]);
   const garbled = helloOf(token, 'test', 2);
   garbled.set('talus-connection', 'nonsense');
-  assert.deepEqual(await refusal(garbled), [status.FAILED_PRECONDITION, 'malformed hello']);
+  assert.deepEqual(await rejection(garbled), [status.FAILED_PRECONDITION, 'malformed hello']);
 });
 
 test('strangers learn nothing but that their token is wrong', limit, async (t) => {
@@ -174,7 +174,7 @@ test('a node that a peer knows a later start of hears of it', limit, async (t) =
   const one = await startNode(1, { boot: { number: 4, id: 'aa' } });
   const two = await startNode(2, {
     boot: { number: 3, id: 'bb' },
-    outdated: (why) => void outdated.push(why),
+    outdated: (reason) => void outdated.push(reason),
   });
   t.after(() => Promise.all([one.close(), two.close()]));
   one.transport.setPeers([{ ...two.address, boot: { number: 9, id: 'cc' } }]);

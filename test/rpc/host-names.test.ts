@@ -1,7 +1,7 @@
 /** The cache of host names, in virtual time, in front of a resolver that is slow, dead or healthy. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { grpcTarget, HostNames } from '../../src/rpc/grpc/dns-cache.js';
+import { DnsCache, grpcTarget } from '../../src/rpc/grpc/dns-cache.js';
 import { pause } from '../../src/runtime/env.js';
 import { VirtualClock } from '../pm/virtual-env.js';
 
@@ -9,7 +9,7 @@ function resolver() {
   const clock = new VirtualClock();
   const { env } = clock.env(1);
   const dns = { delayMs: 5000, address: '10.0.0.1' as string | undefined, lookups: 0 };
-  const names = new HostNames(env, async () => {
+  const names = new DnsCache(env, async () => {
     dns.lookups++;
     await pause(env, dns.delayMs);
     if (dns.address === undefined) throw new Error('EAI_AGAIN');

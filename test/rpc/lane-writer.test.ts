@@ -2,15 +2,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Frames } from '../../src/rpc/transport/frames.js';
-import { LaneWriter } from '../../src/rpc/transport/stream-writer.js';
+import { StreamWriter } from '../../src/rpc/transport/stream-writer.js';
 
 function lane(messageBytesMax: number, unsentBytesMax: number, bulkBytesMax = unsentBytesMax) {
   const turn: (() => void)[] = [];
   const written: string[][] = [];
   const callbacks: ((error?: Error) => void)[] = [];
-  const figures = { messages: 0, frames: 0, bytes: 0 };
-  const writer = new LaneWriter({
-    gather: (run) => void turn.push(run),
+  const stats = { messages: 0, frames: 0, bytes: 0 };
+  const writer = new StreamWriter({
+    scheduleFlush: (run) => void turn.push(run),
     sink: {
       write: (frames: Frames, callback) => {
         written.push(frames.map(String));
@@ -21,11 +21,11 @@ function lane(messageBytesMax: number, unsentBytesMax: number, bulkBytesMax = un
     messageBytesMax,
     unsentBytesMax,
     bulkBytesMax,
-    figures,
+    stats,
   });
   return {
     writer,
-    figures,
+    stats,
     written,
     send: (...texts: string[]) => texts.map((text) => writer.send(Buffer.from(text))),
     endTurn: () => {
@@ -61,12 +61,12 @@ test('what comes while a message is on its way goes as the next one', () => {
 });
 
 test('a message is bounded, and a frame beyond the bound goes alone', () => {
-  const { send, endTurn, taken, written, figures } = lane(4, 10_000);
+  const { send, endTurn, taken, written, stats } = lane(4, 10_000);
   send('aa', 'bb', 'c', 'far too long', 'd');
   endTurn();
   for (let count = 0; count < 3; count++) taken();
   assert.deepEqual(written, [['aa', 'bb'], ['c'], ['far too long'], ['d']]);
-  assert.deepEqual(figures, { messages: 4, frames: 5, bytes: 18 });
+  assert.deepEqual(stats, { messages: 4, frames: 5, bytes: 18 });
 });
 
 test('a full lane refuses until its reader has taken something; what was accepted is kept', () => {

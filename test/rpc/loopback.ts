@@ -10,7 +10,7 @@ import { loadSecurity, type Security, type SecurityConfig } from '../../src/rpc/
 import { type PeerServer, startPeerServer } from '../../src/rpc/services/peer-server.js';
 import { GrpcTransport } from '../../src/rpc/transport/grpc-transport.js';
 import type { TransportLimits } from '../../src/rpc/transport/limits.js';
-import type { Lane, NodeId, PeerAddress } from '../../src/rpc/transport/transport.js';
+import type { NodeId, PeerAddress, StreamKind } from '../../src/rpc/transport/transport.js';
 import { type Env, silentLog } from '../../src/runtime/env.js';
 import { seededRandom } from '../../src/runtime/random.js';
 
@@ -20,14 +20,14 @@ let seeds = 0;
 export function loopbackEnv(): Env {
   return {
     monotonicMs: () => performance.now(),
-    latelyMs: () => performance.now(),
+    cachedMonotonicMs: () => performance.now(),
     wallMs: () => Date.now(),
     after: (delayMs, run) => {
       const timer = setTimeout(run, delayMs);
       return { cancel: () => clearTimeout(timer) };
     },
     defer: (run) => void setImmediate(run),
-    turnMs: () => 0,
+    loopIterationMs: () => 0,
     random: seededRandom(++seeds),
     log: silentLog,
   };
@@ -35,7 +35,7 @@ export function loopbackEnv(): Env {
 
 export interface Received {
   readonly from: NodeId;
-  readonly lane: Lane;
+  readonly lane: StreamKind;
   readonly text: string;
 }
 
@@ -59,7 +59,7 @@ export interface TestNodeOptions {
   readonly security?: SecurityConfig;
   readonly limits?: Partial<TransportLimits>;
   readonly boot?: Boot;
-  readonly outdated?: (why: string) => void;
+  readonly outdated?: (reason: string) => void;
 }
 
 export async function startNode(nodeId: NodeId, options: TestNodeOptions = {}): Promise<TestNode> {
@@ -68,7 +68,7 @@ export async function startNode(nodeId: NodeId, options: TestNodeOptions = {}): 
     env: loopbackEnv(),
     identity: { clusterId: options.clusterId ?? 'test', nodeId, ...(options.boot && { boot: options.boot }) },
     security,
-    ...(options.outdated && { outdated: options.outdated }),
+    ...(options.outdated && { onOutdated: options.outdated }),
     limits: { reconnectDelayMaxMs: 200, ...options.limits },
   });
   const server = await startPeerServer({ host: '127.0.0.1', port: options.port ?? 0, security, transport });
@@ -123,7 +123,7 @@ export function downs(node: TestNode): number {
 }
 
 /** What came on a lane, in order. */
-export function textsOf(node: TestNode, lane: Lane): string[] {
+export function textsOf(node: TestNode, lane: StreamKind): string[] {
   return node.received.filter((message) => message.lane === lane).map(({ text }) => text);
 }
 

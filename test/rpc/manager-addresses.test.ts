@@ -1,7 +1,7 @@
 /** A wildcard address is for listening: no process gives it out as the place to connect to. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { boardLines, clientLines } from '../../src/cli/setup/node-setup.js';
+import { clientLines, dashboardLines } from '../../src/cli/setup/node-setup.js';
 import { nodeConfigSchema } from '../../src/node/config/config.js';
 import type { AdminCluster } from '../../src/rpc/admin/admin-wire.js';
 import { isWildcard, managerAddress, ownManagerAddress } from '../../src/rpc/placement/manager-addresses.js';
@@ -25,7 +25,7 @@ test("a machine's first screen shows no wildcard", () => {
   const cluster = { tables: [] } as unknown as AdminCluster;
   for (const host of WILDCARDS) {
     const config = nodeConfigSchema.parse({ name: 'a', host, manager: true });
-    const screen = [...clientLines(cluster, config), ...boardLines(config)].join('\n');
+    const screen = [...clientLines(cluster, config), ...dashboardLines(config)].join('\n');
     assert.match(screen, /clients here/);
     assert.ok(!screen.includes(host), screen);
   }

@@ -91,7 +91,7 @@ test('reflection lists the peer service when it is asked for', limit, async (t) 
   // ServerReflectionRequest.list_services is field 7, a string.
   call.write(Buffer.of(0x3a, 0));
   call.on('error', () => {});
-  const answer = await new Promise<Buffer>((resolve) => call.once('data', resolve));
-  assert.match(answer.toString('latin1'), /talus\.peer\.v1\.PeerService/);
+  const reply = await new Promise<Buffer>((resolve) => call.once('data', resolve));
+  assert.match(reply.toString('latin1'), /talus\.peer\.v1\.PeerService/);
   call.end();
 });

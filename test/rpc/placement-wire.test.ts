@@ -4,8 +4,8 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import type { Activity } from '../../src/cluster/activity.js';
 import type { Topology } from '../../src/cluster/topology.js';
-import { changeBetween, withChange } from '../../src/cluster/topology-change.js';
-import { bestCut } from '../../src/pm/slots/load-split-key.js';
+import { applyTopologyChange, diffTopology } from '../../src/cluster/topology-change.js';
+import { chooseLoadSplitKey } from '../../src/pm/slots/load-split-key.js';
 import {
   decodeReport,
   encodeReport,
@@ -13,7 +13,7 @@ import {
   type SessionRequest,
   type SessionResponse,
 } from '../../src/rpc/placement/placement-wire.js';
-import type { ReportNews } from '../../src/rpc/placement/report-delta.js';
+import type { ReportDelta } from '../../src/rpc/placement/report-delta.js';
 import { decodeTopologyChange, encodeTopologyChange } from '../../src/rpc/placement/topology-change-wire.js';
 import { decodeTopology, encodeTopology } from '../../src/rpc/placement/topology-wire.js';
 import { ALL_NAMES } from '../../src/slot/model/position.js';
@@ -74,12 +74,12 @@ const replica = {
   keys: id,
 };
 const configuration = fc.record({ voters: members, learners: fc.array(member), joint: fc.boolean() }, PLAIN);
-const report: fc.Arbitrary<ReportNews> = fc
+const report: fc.Arbitrary<ReportDelta> = fc
   .array(
     fc.oneof(
       fc.record({ ...replica, role: fc.constant('leader' as const), configuration }, PLAIN),
       fc.record({ ...replica, role: fc.constantFrom('follower', 'candidate', 'learner') }, PLAIN),
-    ) as fc.Arbitrary<ReportNews['replicas'][number]>,
+    ) as fc.Arbitrary<ReportDelta['replicas'][number]>,
     { maxLength: 4 },
   )
   .map((replicas) => ({ nodeId: 2, epoch: 3, pid: 4, replicas, goneGroupIds: [5, 6] }));
@@ -101,11 +101,11 @@ test('a change of the topology does on the other side what it does on this one',
   fc.assert(
     fc.property(topology, topology, (before, next) => {
       const after = { ...next, epoch: 8, users: [{ name: 'u', rules: 'on' }] };
-      const change = changeBetween(before, after);
+      const change = diffTopology(before, after);
       const bytes = responseSerialize({ change: encodeTopologyChange(change) });
       const wire = responseDeserialize(bytes) as SessionResponse;
       assert.deepEqual(decodeTopologyChange(wire.change!), change);
-      assert.deepEqual(withChange(before, decodeTopologyChange(wire.change!)), after);
+      assert.deepEqual(applyTopologyChange(before, decodeTopologyChange(wire.change!)), after);
     }),
   );
 });
@@ -131,12 +131,12 @@ test('PM sees by the report where a busy slot can be cut, also between names; on
   };
   const uses = { left: 60, right: 50, across: 1 };
   const [hashed] = heard([{ groupId: 7, commands: 9, cuts: [{ at: 512, atKey: Buffer.alloc(0), ...uses }] }]);
-  assert.deepEqual(bestCut(hashed!.cuts!, { from: 0, to: 1024 }), { at: 512 });
+  assert.deepEqual(chooseLoadSplitKey(hashed!.cuts!, { from: 0, to: 1024 }), { at: 512 });
   const [named] = heard([
     { groupId: 7, commands: 9, cuts: [{ at: 0, atKey: Buffer.from('m\xff'), ...uses }] },
   ]);
   const atKey = Buffer.from('m\xff').toString('latin1');
-  assert.deepEqual(bestCut(named!.cuts!, ALL_NAMES), { at: atKey });
+  assert.deepEqual(chooseLoadSplitKey(named!.cuts!, ALL_NAMES), { at: atKey });
   const [older] = heard([{ groupId: 7, commands: 9 }]);
-  assert.equal(bestCut(older!.cuts ?? [], ALL_NAMES), undefined);
+  assert.equal(chooseLoadSplitKey(older!.cuts ?? [], ALL_NAMES), undefined);
 });

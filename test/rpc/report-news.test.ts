@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import type { NodeReport, ReplicaReport } from '../../src/cluster/topology.js';
-import { KnownReplicas, ReportedReplicas } from '../../src/rpc/placement/report-delta.js';
+import { ReportDeltaDecoder, ReportDeltaEncoder } from '../../src/rpc/placement/report-delta.js';
 
 const few = fc.nat(2);
 const member = fc.record({ nodeId: few, incarnation: few });
@@ -52,9 +52,9 @@ function sorted(list: readonly ReplicaReport[]): readonly ReplicaReport[] {
 test('PM knows after each report all that the node has said', () => {
   fc.assert(
     fc.property(fc.array(replicas), (reports) => {
-      const [told, heard] = [new ReportedReplicas(), new KnownReplicas()];
+      const [told, heard] = [new ReportDeltaEncoder(), new ReportDeltaDecoder()];
       for (const list of reports) {
-        const whole = heard.wholeOf(told.newsOf(reportOf(list)));
+        const whole = heard.applyDelta(told.computeDelta(reportOf(list)));
         assert.deepEqual(sorted(whole.replicas), sorted(list));
       }
     }),
@@ -64,9 +64,9 @@ test('PM knows after each report all that the node has said', () => {
 test('of replicas that are as they were nothing is said', () => {
   fc.assert(
     fc.property(replicas, (list) => {
-      const told = new ReportedReplicas();
-      assert.equal(told.newsOf(reportOf(list)).replicas.length, list.length);
-      const again = told.newsOf(reportOf(structuredClone(list)));
+      const told = new ReportDeltaEncoder();
+      assert.equal(told.computeDelta(reportOf(list)).replicas.length, list.length);
+      const again = told.computeDelta(reportOf(structuredClone(list)));
       assert.deepEqual([again.replicas, again.goneGroupIds], [[], []]);
     }),
   );

@@ -7,17 +7,17 @@ import { connect } from 'node:net';
 import { test } from 'node:test';
 import type { TLSSocket } from 'node:tls';
 import { Registry } from 'prom-client';
-import { issueCertificate, makeAuthority } from '../../src/join/certificate-authority.js';
+import { createCa, issueCertificate } from '../../src/join/certificate-authority.js';
 import { startOpsHttp } from '../../src/rpc/http/ops-http.js';
-import type { ShownCertificate } from '../../src/rpc/http/same-port-tls.js';
+import type { ServerCertificate } from '../../src/rpc/http/same-port-tls.js';
 import { MEMBER_NAME } from '../../src/rpc/security/credentials.js';
 
 const host = '127.0.0.1';
 
 test('one port answers with and without TLS, whatever other connections do', async () => {
-  const authority = await makeAuthority(Date.now());
-  const issue = async (name: string): Promise<ShownCertificate> => {
-    const { certificate, key } = await issueCertificate(authority, name, Date.now());
+  const ca = await createCa(Date.now());
+  const issue = async (name: string): Promise<ServerCertificate> => {
+    const { certificate, key } = await issueCertificate(ca, name, Date.now());
     return { cert: Buffer.from(certificate), key: Buffer.from(key) };
   };
   let shown = await issue('first');
@@ -36,7 +36,7 @@ test('one port answers with and without TLS, whatever other connections do', asy
       host,
       port,
       path: '/healthz',
-      ca: authority.certificate,
+      ca: ca.certificate,
       servername: MEMBER_NAME,
       agent: false,
     });

@@ -9,7 +9,7 @@ import type { World } from './world.js';
 /** Sends the commands together, and resolves with a reply for each. */
 export type Ask = (commands: readonly (readonly string[])[]) => Promise<readonly Reply[]>;
 
-const ANSWER_MS_MAX = 10_000;
+const REPLY_MS_MAX = 10_000;
 
 export async function askWorld(
   scenario: Partial<Scenario>,
@@ -22,7 +22,7 @@ export async function askWorld(
     await act(world, async (commands) => {
       replies.length = 0;
       client.send(Buffer.concat(commands.map(encodeCommand)));
-      await world.wait('answers', ANSWER_MS_MAX, () => replies.length === commands.length);
+      await world.wait('answers', REPLY_MS_MAX, () => replies.length === commands.length);
       return [...replies];
     });
     return 0;

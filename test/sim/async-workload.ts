@@ -34,17 +34,17 @@ export class AsyncWorkload {
 
   next(): Command {
     this.made++;
-    const dice = this.random.below(40);
-    if (dice < 12) return this.write('SET', this.key('reg'), this.word());
-    if (dice < 18) return this.write('APPEND', this.key('log'), this.word());
-    if (dice < 21) return this.write('RPUSH', this.key('list'), this.word().padEnd(LIST_ITEM_BYTES, '.'));
-    if (dice < 24)
+    const rng = this.random.below(40);
+    if (rng < 12) return this.write('SET', this.key('reg'), this.word());
+    if (rng < 18) return this.write('APPEND', this.key('log'), this.word());
+    if (rng < 21) return this.write('RPUSH', this.key('list'), this.word().padEnd(LIST_ITEM_BYTES, '.'));
+    if (rng < 24)
       return this.write('SET', this.key('ttl'), this.word(), 'PX', `${1 + this.random.below(TTL_MS_MAX)}`);
-    if (dice < 27) return this.write('MSET', this.key('reg'), this.word(), this.key('reg'), this.word());
-    if (dice < 30) return this.write('INCR', this.key('count'));
-    if (dice < 32) return this.write('DEL', this.key('reg'), this.key('list'));
-    if (dice < 34) return this.wait();
-    if (dice === 34 && this.settings.flushes) return this.write('FLUSHDB');
+    if (rng < 27) return this.write('MSET', this.key('reg'), this.word(), this.key('reg'), this.word());
+    if (rng < 30) return this.write('INCR', this.key('count'));
+    if (rng < 32) return this.write('DEL', this.key('reg'), this.key('list'));
+    if (rng < 34) return this.wait();
+    if (rng === 34 && this.settings.flushes) return this.write('FLUSHDB');
     return this.write('GET', this.key('reg'));
   }
 

@@ -38,9 +38,9 @@ export const SEEDS_MAX = 500;
 
 /** The compiled file may lie in any output folder below the package. */
 export const packageRoot = ((): string => {
-  let folder = dirname(fileURLToPath(import.meta.url));
-  while (!existsSync(join(folder, 'package.json'))) folder = dirname(folder);
-  return folder;
+  let directory = dirname(fileURLToPath(import.meta.url));
+  while (!existsSync(join(directory, 'package.json'))) directory = dirname(directory);
+  return directory;
 })();
 
 const BUGS = join(packageRoot, 'test/sim/bugs');
@@ -95,16 +95,17 @@ export function worldsOf({ edits }: Bug): Worlds {
 
 /** A copy of the program for one bug after the other; each worker has its own. */
 export class BuggyCopy {
-  private readonly folder: string;
+  private readonly directory: string;
 
   constructor(number: number) {
-    this.folder = join(packageRoot, 'dist', 'bugs', String(number));
-    rmSync(this.folder, { recursive: true, force: true });
-    mkdirSync(this.folder, { recursive: true });
-    for (const path of COPIED) cpSync(join(packageRoot, path), join(this.folder, path), { recursive: true });
+    this.directory = join(packageRoot, 'dist', 'bugs', String(number));
+    rmSync(this.directory, { recursive: true, force: true });
+    mkdirSync(this.directory, { recursive: true });
+    for (const path of COPIED)
+      cpSync(join(packageRoot, path), join(this.directory, path), { recursive: true });
     const { compilerOptions } = JSON.parse(readFileSync(join(packageRoot, 'tsconfig.json'), 'utf8'));
     writeFileSync(
-      join(this.folder, 'tsconfig.json'),
+      join(this.directory, 'tsconfig.json'),
       JSON.stringify({ compilerOptions, include: ['src', 'test/sim/bug-hunt.ts', 'test/sim/worker.ts'] }),
     );
   }
@@ -120,9 +121,9 @@ export class BuggyCopy {
     try {
       for (const edit of bug.edits) this.apply(edit);
       const tsc = join(packageRoot, 'node_modules/typescript/bin/tsc');
-      const built = await run([tsc, '-p', this.folder, ...LENIENT]);
+      const built = await run([tsc, '-p', this.directory, ...LENIENT]);
       if (built.status !== 0) return ended(undefined, `does not compile: ${built.output}`);
-      const hunter = join(this.folder, 'dist/test/sim/bug-hunt.js');
+      const hunter = join(this.directory, 'dist/test/sim/bug-hunt.js');
       const hunt = await run([SEMI_SPACE, hunter, String(seedsMax), worldsOf(bug)]);
       const found = /^found (\d+) (.*)$/m.exec(hunt.output);
       if (found !== null) return ended(Number(found[1]), found[2]!);
@@ -131,12 +132,12 @@ export class BuggyCopy {
         hunt.status === 0 ? `in ${seedsMax} seeds` : `the hunt broke off: ${hunt.output}`,
       );
     } finally {
-      for (const { path } of bug.edits) cpSync(join(packageRoot, path), join(this.folder, path));
+      for (const { path } of bug.edits) cpSync(join(packageRoot, path), join(this.directory, path));
     }
   }
 
   private apply({ path, from, to }: Edit): void {
-    const file = join(this.folder, path);
+    const file = join(this.directory, path);
     const text = readFileSync(file, 'utf8');
     writeFileSync(
       file,

@@ -11,8 +11,8 @@ const worlds = process.argv[3];
 
 if (worlds === 'disks') {
   for (let seed = 1; seed <= seeds; seed++)
-    await loseDisks(seed).catch((why: Error) => {
-      console.log(`found ${seed} lost disks: ${why.message.split('\n')[0]}`);
+    await loseDisks(seed).catch((reason: Error) => {
+      console.log(`found ${seed} lost disks: ${reason.message.split('\n')[0]}`);
       process.exit();
     });
 } else {

@@ -6,9 +6,9 @@
  * there in the end (decisions.ts).
  */
 import type { Topology } from '../../src/cluster/topology.js';
-import { foundIn } from '../../src/node/disk/init-cluster.js';
+import { writeInitialFiles } from '../../src/node/disk/init-cluster.js';
 import { newId } from '../../src/pm/catalog.js';
-import { foundingState } from '../../src/pm/initial-metadata.js';
+import { buildInitialState } from '../../src/pm/initial-metadata.js';
 import { SlotStore } from '../../src/pm/stores/slot.js';
 import type { Log } from '../../src/runtime/env.js';
 import type { Random } from '../../src/runtime/random.js';
@@ -38,7 +38,7 @@ const ASKS_ANYBODY = 4;
 const OPERATOR_US_MAX = 400_000;
 
 export class CarriedPlacement extends SimPlacement {
-  private readonly decisions = new Decisions((why) => this.scheduler.fail(new Error(why)));
+  private readonly decisions = new Decisions((reason) => this.scheduler.fail(new Error(reason)));
   private managers: readonly Carried[] = [];
   private felled: SimMachine | undefined;
   private isRetired = false;
@@ -117,25 +117,25 @@ export class CarriedPlacement extends SimPlacement {
 
   /** Before the node's data is opened. */
   async prepare({ number, nodeId }: SimMachine, files: Files, life: ProcessLife): Promise<void> {
-    if (number !== FIRST || nodeId !== 0 || (await files.readWhole('identity.json')) !== undefined) return;
-    await foundIn(files, life.random, addressOf(`node-${number}`, true));
+    if (number !== FIRST || nodeId !== 0 || (await files.readFile('identity.json')) !== undefined) return;
+    await writeInitialFiles(files, life.random, addressOf(`node-${number}`, true));
   }
 
   /** The node is open: its manager begins. */
   async carry(machine: SimMachine, files: Files, life: ProcessLife): Promise<void> {
     const node = machine.node!;
-    const { key } = JSON.parse((await files.readWhole('registration.json'))!.toString());
+    const { key } = JSON.parse((await files.readFile('registration.json'))!.toString());
     if (!life.alive || this.isRetired) return;
     const store = new SlotStore(node.manager, life);
     const address = `node-${machine.number}:9300`;
-    const founding = () =>
-      foundingState(node.topology().topology, {
+    const initialState = () =>
+      buildInitialState(node.topology().topology, {
         registrationKey: key,
         commitId: newId(life),
         nowMs: life.wallMs(),
       });
     const isReachable = (nodeId: number) => nodeId === node.nodeId || node.isReachable(nodeId);
-    const own = this.newLife(life, store, address, { founding, isReachable });
+    const own = this.newLife(life, store, address, { initialState, isReachable });
     this.managers = [...this.living(), { ...own, machine, store }];
   }
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { userTables } from '../../src/cluster/manager-table.js';
-import { withNewManager } from '../../src/pm/initial-metadata.js';
+import { withNewManagerTable } from '../../src/pm/initial-metadata.js';
 import { isRunning } from '../../src/pm/operations/operation.js';
 import { calmWorld, metadataGroup } from './calm-world.js';
 import { EPOCH_MS } from './sim-env.js';
@@ -34,8 +34,8 @@ test('two of three machines are lost for good: the manager begins anew on the th
   for (const machine of others) world.endMachine(machine, 'kill');
   const node = left!.node!;
   await world.wait('the old one to end', ELECTED_MS_MAX, () => world.carried!.pm === undefined);
-  await assert.rejects(node.beginManager({ ...before, epoch: before.epoch - 1 }), /knows epoch/);
-  const begun = node.beginManager(withNewManager(before, node.nodeId));
+  await assert.rejects(node.initializeManager({ ...before, epoch: before.epoch - 1 }), /knows epoch/);
+  const begun = node.initializeManager(withNewManagerTable(before, node.nodeId));
   await world.scheduler.settle(begun, 10_000_000, 'the node takes it');
   await world.wait('a manager', ELECTED_MS_MAX, () => world.carried!.pm !== undefined);
   const state = world.carried!.pm!.manager.state();
@@ -57,7 +57,7 @@ test('two of three machines are lost for good: the manager begins anew on the th
 test('machines are lost with their disks, a minority each time: others take their places, and what was decided stays', async () => {
   const world = await calmWorld(2, 5);
   const manager = () => world.carried!.pm!.manager;
-  const isLed = () => world.carried!.pm !== undefined && !world.carried!.pm.manager.isSettling;
+  const isLed = () => world.carried!.pm !== undefined && !world.carried!.pm.manager.isAwaitingReports;
   const made: string[] = [];
   for (const machine of world.machines.slice(0, 2)) {
     const { nodeId } = machine;
@@ -108,7 +108,7 @@ test('nodes that have given up their copy of the metadata find the next manager'
   world.endMachine(lost, 'kill');
   const others = world.machines.filter((machine) => machine !== lost);
   const areAllThere = (): boolean =>
-    others.every(({ nodeId }) => world.carried!.pm?.manager.nodeRegistry.isHeard(nodeId));
+    others.every(({ nodeId }) => world.carried!.pm?.manager.nodeRegistry.hasReportedInSession(nodeId));
   await world.wait('all others to report to it', ELECTED_MS_MAX, areAllThere);
   for (const machine of world.machines) machine.life?.kill();
 });

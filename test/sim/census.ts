@@ -36,16 +36,16 @@ export async function startCensus(world: World, options: CensusOptions): Promise
   await world.wait('keys to be counted', MAKE_MS_MAX, () => {
     if (maker?.ended === true && left.length === 0) return true;
     if (maker === undefined || maker.ended) {
-      maker = new SimClient(PURPOSE, 1, world, world.dice(PURPOSE), MAKER, make);
+      maker = new SimClient(PURPOSE, 1, world, world.rng(PURPOSE), MAKER, make);
       maker.start();
     }
     return false;
   });
   return world.machines.map(({ number }) => {
     const purpose = PURPOSE + number;
-    const dice = world.dice(purpose);
-    const counter = new Counter(world, names, options, dice);
-    return new SimClient(purpose, number, world, dice, options.client, () => counter.next());
+    const rng = world.rng(purpose);
+    const counter = new Counter(world, names, options, rng);
+    return new SimClient(purpose, number, world, rng, options.client, () => counter.next());
   });
 }
 
@@ -58,13 +58,13 @@ class Counter {
     private readonly world: World,
     private readonly names: readonly string[],
     private readonly options: CensusOptions,
-    private readonly dice: Random,
+    private readonly rng: Random,
   ) {}
 
   next(): Next {
     if (this.cursor !== undefined) return this.scan(this.cursor);
     if (!this.options.goesOn()) return undefined;
-    const kind = this.dice.below(this.options.isAlone ? 3 : 2);
+    const kind = this.rng.below(this.options.isAlone ? 3 : 2);
     if (kind === 0)
       return { argv: ['KEYS', STILL], settle: whenDone((reply) => this.check('KEYS', textsOf(reply))) };
     return kind === 1
@@ -83,7 +83,7 @@ class Counter {
       this.cursor = undefined;
       this.check('SCAN', this.found.splice(0));
     });
-    return { argv: ['SCAN', from, 'MATCH', STILL, 'COUNT', String(1 + this.dice.below(40))], settle };
+    return { argv: ['SCAN', from, 'MATCH', STILL, 'COUNT', String(1 + this.rng.below(40))], settle };
   }
 
   private check(command: string, all: readonly string[]): void {

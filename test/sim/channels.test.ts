@@ -68,12 +68,12 @@ const isRising = (numbers: readonly number[]): boolean =>
 
 test('messages in worlds of several machines', async () => {
   for (let seed = 1; seed <= SEEDS; seed++) {
-    const scenario = scenarioOf(seed, 'short');
-    if (scenario.machines > 1) await runWorld({ seed, scenario }, story);
+    const scenarioValue = scenarioOf(seed, 'short');
+    if (scenarioValue.machines > 1) await runWorld({ seed, scenario: scenarioValue }, scenario);
   }
 });
 
-async function story(world: World): Promise<number> {
+async function scenario(world: World): Promise<number> {
   await world.start();
   const all = world.machines.map(({ number }) => number);
   const listeners = await Promise.all(all.map((machine) => listenOn(world, machine)));

@@ -5,10 +5,10 @@ import type { NodeSettings } from '../../src/node/config/settings.js';
 import type { Node } from '../../src/node/node.js';
 import type { NodeSlot } from '../../src/node/node-slot.js';
 import { RaftLog } from '../../src/raft/log.js';
-import { createCodec } from '../../src/rpc/codec/raft-codec.js';
+import { createRaftCodec } from '../../src/rpc/codec/raft-codec.js';
 import { seededRandom } from '../../src/runtime/random.js';
 import { type CommandEntry, encodeEntry } from '../../src/slot/model/log-entry.js';
-import { encodeDescriptor, memberOf } from '../../src/slot/model/replica-descriptor.js';
+import { encodeDescriptor, toMemberId } from '../../src/slot/model/replica-descriptor.js';
 import type { BinlogEntry, BinlogRecord } from '../../src/storage/binlog/binlog.js';
 import { decodeEntries, encodeEntries } from '../../src/storage/binlog/record.js';
 import { openBinlog } from '../../src/storage/binlog/recovery.js';
@@ -26,13 +26,13 @@ import type { Tell } from './checks/tell.js';
 import { History } from './history.js';
 import { SimFiles } from './sim-files.js';
 
-type Step = readonly [session: string, asked: Action, fate: 'done' | 'unknown', answered?: Action];
+type Step = readonly [session: string, asked: Action, fate: 'done' | 'unknown', replied?: Action];
 
 /** One after the other. */
 function faultsOf(key: string, steps: readonly Step[]): readonly string[] {
   const history = new History();
-  for (const [session, asked, fate, answered] of steps) {
-    history.settle(key, history.begin(key, asked, session), fate, answered);
+  for (const [session, asked, fate, replied] of steps) {
+    history.settle(key, history.begin(key, asked, session), fate, replied);
   }
   return judge(history).faults;
 }
@@ -106,7 +106,7 @@ test('a counter and a log that lost or doubled an acknowledged step are found', 
 
 function tell(): { readonly faults: string[]; readonly tell: Tell } {
   const faults: string[] = [];
-  return { faults, tell: { fail: (why) => faults.push(why), counted: () => {} } };
+  return { faults, tell: { fail: (reason) => faults.push(reason), counted: () => {} } };
 }
 
 /** As much of a replica as the oracles look at, with a real log. */
@@ -131,7 +131,7 @@ class Replica {
       get isLeader() {
         return replica.leads;
       },
-      get appliedTo() {
+      get appliedPosition() {
         return { index: replica.appliedIndex };
       },
       get status() {
@@ -183,7 +183,7 @@ test('an entry that another one of its index and term took the place of is found
   replica.follow(1, [2, 'c']).follow(1, [3, 'x']);
   assert.equal(look(replica), 0);
   replica.log['truncateFrom'](2);
-  replica.log['tail'].push({ index: 2, term: 3, kind: 'command', data: Buffer.from('y') });
+  replica.log['cache'].push({ index: 2, term: 3, kind: 'command', data: Buffer.from('y') });
   replica.log.lastIndex = 2;
   assert.equal(look(replica), 1);
 });
@@ -260,7 +260,7 @@ test('a read at an index below what was committed when it was asked is found', (
 
 function oracles(): { readonly oracles: Oracles; readonly faults: string[] } {
   const { faults, tell: own } = tell();
-  const codec = createCodec({ encodeEntries, decodeEntries });
+  const codec = createRaftCodec({ encodeEntries, decodeEntries });
   const settings = {} as NodeSettings['slot'];
   const trueTime = { nowMs: () => 0, offMsMax: 0, driftMs: () => 0, messageMsMax: 0, sleptMs: () => 0 };
   const parts = { codec, tell: own, settings, disks: () => [], trueTime, clocksStandStill: false };
@@ -277,7 +277,7 @@ test('two leaders of one term are found', () => {
 
 test('two votes in one term are found, across lives, and each that is not on disk', () => {
   const { oracles: watch, faults } = oracles();
-  const codec = createCodec({ encodeEntries, decodeEntries });
+  const codec = createRaftCodec({ encodeEntries, decodeEntries });
   for (const to of [2, 3]) {
     const message = { kind: 'voteReply', from: 1, to, term: 4, granted: true } as const;
     watch.sent('control', codec.encodeFrames([{ groupId: 1, message }]));
@@ -288,7 +288,7 @@ test('two votes in one term are found, across lives, and each that is not on dis
 
 test('replicas that apply different bytes, a gap, too much, or time that goes back are found', () => {
   const entry = (timeMs: number): Buffer =>
-    encodeEntry({ rules: 1, timeMs, seedHigh: 1, seedLow: 2, groups: [] });
+    encodeEntry({ featureLevel: 1, timeMs, seedHigh: 1, seedLow: 2, bodies: [] });
   const { oracles: watch, faults } = oracles();
   const [one, other] = [watch.observer(() => 1001), watch.observer(() => 2001)];
   const replica = new Replica();
@@ -342,7 +342,7 @@ test('what is on disk is what was synced, and after a crash what survived', asyn
 test('a write that is acknowledged and not logged, logged twice, or refused and logged is found', () => {
   const entry = (word: string): CommandEntry => {
     const commands = [['SET', 'key', word].map((text) => Buffer.from(text))];
-    return { rules: 1, timeMs: 1, seedHigh: 1, seedLow: 1, groups: [{ kind: 'lone', commands }] };
+    return { featureLevel: 1, timeMs: 1, seedHigh: 1, seedLow: 1, bodies: [{ kind: 'lone', commands }] };
   };
   const { faults, tell: own } = tell();
   const ledger = new Ledger(own);
@@ -366,8 +366,8 @@ function lostTail(keptTo: number): {
 } {
   const word = (index: number): string =>
     encodeEntry({
-      ...{ rules: 1, timeMs: 1, seedHigh: 1, seedLow: 1 },
-      groups: [{ kind: 'lone', commands: [['SET', 'key', `x${index};`].map((text) => Buffer.from(text))] }],
+      ...{ featureLevel: 1, timeMs: 1, seedHigh: 1, seedLow: 1 },
+      bodies: [{ kind: 'lone', commands: [['SET', 'key', `x${index};`].map((text) => Buffer.from(text))] }],
     }).toString('latin1');
   const { faults, tell: own } = tell();
   const replica = new Replica();
@@ -381,18 +381,18 @@ function lostTail(keptTo: number): {
   replica.follow(keptTo, [2, word(9)]);
   replica.log.commitTo(keptTo + 1);
   watch.look(1, replica.slot);
-  const cuts = { writes: 3 - keptTo };
-  return { faults, watch, node: { replicas: { all: [replica.slot], cuts } } as unknown as Node };
+  const lostWriteStats = { writes: 3 - keptTo };
+  return { faults, watch, node: { replicas: { all: [replica.slot], lostWriteStats } } as unknown as Node };
 }
 
 test('what an async leader lost and does not count, or counts and did not lose, is found', () => {
   const { faults, watch, node } = lostTail(1);
   watch.judgeCounts(1, node);
   assert.deepEqual(faults, []);
-  Object.assign(node.replicas.cuts, { writes: 1 });
+  Object.assign(node.replicas.lostWriteStats, { writes: 1 });
   watch.judgeCounts(1, node);
   assert.equal(faults.length, 1);
-  Object.assign(node.replicas.cuts, { writes: 3 });
+  Object.assign(node.replicas.lostWriteStats, { writes: 3 });
   watch.judgeCounts(1, node);
   assert.equal(faults.length, 2);
 });
@@ -406,10 +406,10 @@ test('an acknowledged async write may be lost as part of a suffix; one in no log
   nowhere.watch.settled(['x7'], 'done');
   nowhere.watch.judgeLosses();
   assert.equal(nowhere.faults.length, 1);
-  const refused = lostTail(1);
-  refused.watch.settled(['x1'], 'refused');
-  refused.watch.judgeLosses();
-  assert.equal(refused.faults.length, 1);
+  const rejected = lostTail(1);
+  rejected.watch.settled(['x1'], 'refused');
+  rejected.watch.judgeLosses();
+  assert.equal(rejected.faults.length, 1);
 });
 
 test('a lease that outlives the election of another leader is found', () => {
@@ -420,7 +420,7 @@ test('a lease that outlives the election of another leader is found', () => {
     isLeader: true,
     status: { term: 3 },
     descriptor: { groupId: 7 },
-    raft: { leaseHolds: () => leaseHolds },
+    raft: { hasValidLease: () => leaseHolds },
     now: () => 0,
   } as unknown as NodeSlot;
   leases.elected(7, 3);
@@ -439,12 +439,12 @@ test('a lease that outlives the election of another leader is found', () => {
 test('a member id that comes back is found, and a new one of its node is not', () => {
   const { faults, tell: judge } = tell();
   const members = new Members(judge);
-  members.wished(1, new Set([1, 2, 3]));
-  members.wished(1, new Set([1, 3]));
-  members.wished(1, new Set([1, 3, memberOf(2, 1)]));
-  members.wished(2, new Set([2]));
+  members.desired(1, new Set([1, 2, 3]));
+  members.desired(1, new Set([1, 3]));
+  members.desired(1, new Set([1, 3, toMemberId(2, 1)]));
+  members.desired(2, new Set([2]));
   assert.deepEqual(faults, []);
-  members.wished(1, new Set([1, 2, 3]));
+  members.desired(1, new Set([1, 2, 3]));
   assert.equal(faults.length, 1);
 });
 

@@ -102,7 +102,7 @@ test('with one machine down, one wrong clock of the other two does no harm', () 
 
 test('keys and fields that expired but were not removed yet stay expired when time is set back', () =>
   withClocks({ offsetMs: 2 * HOUR_MS }, async (cluster) => {
-    for (const { node } of cluster.world.machines) node!.replicas.duePace.isOn = false;
+    for (const { node } of cluster.world.machines) node!.replicas.expiryPacer.isEnabled = false;
     const keys = Array.from({ length: 60 }, (_, at) => `key${at}`);
     const fields = Array.from({ length: 1100 }, (_, at) => `f${at}`);
     await cluster.ask(
@@ -152,7 +152,7 @@ test('a replica that was down during the correction catches up and can lead', ()
     await cluster.converge();
     const slots = world.replicasOf(world.groupIds()[0]!);
     assert.equal(new Set(slots.map(({ clock }) => clock.lastStampMs)).size, 1);
-    slots.find(({ isLeader }) => isLeader)!.transferTo(absent.node!.nodeId);
+    slots.find(({ isLeader }) => isLeader)!.transferLeadershipTo(absent.node!.nodeId);
     await world.wait('the transfer', 5000, () => cluster.leader === absent);
     assert.deepEqual(await cluster.ask('SET other v', 'DBSIZE'), ['OK', 102]);
   }));

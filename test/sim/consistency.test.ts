@@ -9,7 +9,7 @@ import { TopologyView } from '../../src/node/topology/topology-view.js';
 import { Verification, type VerificationDeps } from '../../src/pm/consistency/verification.js';
 import type { Reply } from '../../src/resp/reply.js';
 import type { VerifyResponse } from '../../src/rpc/admin/verify-wire.js';
-import { placeOf, recordKey } from '../../src/slot/model/key-encoding.js';
+import { keyHashesOf, recordKey } from '../../src/slot/model/key-encoding.js';
 import { encodeRecord } from '../../src/slot/state/record-codec.js';
 import type { EngineWrite } from '../../src/storage/engine/engine.js';
 import { entriesLogged } from './asked-world.js';
@@ -44,7 +44,7 @@ async function inCluster(
     const client = world.connect(1, { reply: () => void replies++, closed: () => {} })!;
     for (let at = 0; at < KEYS; at++) client.send(encodeCommand(['SET', `key${at}`, 'right']));
     await world.wait('the keys', WAIT_MS, () => replies === KEYS && world.allEqual());
-    for (const { node } of world.machines) await settle(world, node!.checkpointer.round());
+    for (const { node } of world.machines) await settle(world, node!.checkpointer.runRound());
     await story(world);
     return 0;
   });
@@ -68,7 +68,7 @@ function machineThat(world: World, role: 'leader' | 'follower', nth = 0): SimMac
 
 /** Changes a value in one engine. The pool keeps the right one, so no read would notice. */
 function corrupt(world: World, machine: SimMachine, value: string, hasValidChecksum = true): Promise<void> {
-  const key = recordKey(slotOn(machine).state.stateId, placeOf(VICTIM), VICTIM);
+  const key = recordKey(slotOn(machine).state.stateId, keyHashesOf(VICTIM), VICTIM);
   const write: EngineWrite = { kind: 'put', key, value: encodeRecord(value) };
   const engine = hasValidChecksum ? machine.node!.engine : machine.engine;
   return settle(world, engine.write([write], { sync: true }));
@@ -144,7 +144,7 @@ for (const [role, hasValidChecksum] of [
       assert.match(risks(world)[0]!, new RegExp(`slot 0: the data on node-${victim.number} .* quarantined`));
       const isRebuilt = (): boolean =>
         ![0, before[victim.number - 1]].includes(members(world)[victim.number - 1]);
-      await world.wait('the new replica', WAIT_MS, () => isRebuilt() && world.allAsWished());
+      await world.wait('the new replica', WAIT_MS, () => isRebuilt() && world.allAsDesired());
       await world.wait('a clean pass', WAIT_MS, () => risks(world).length === 0);
       const replies = await stopWriters();
       assert.deepEqual(
@@ -205,7 +205,7 @@ test('verify covers both halves of a slot that is split while it runs', () =>
   inCluster(ON_REQUEST, 1, async (world) => {
     const { manager } = world.placement.pm!;
     const isSplit = (): boolean => manager.state().tables[0]!.slots === 2;
-    manager.operations.setSlots('default', 2).catch((why) => world.scheduler.fail(why));
+    manager.operations.setSlots('default', 2).catch((reason) => world.scheduler.fail(reason));
     const untilSplit = async (): Promise<void> => {
       while (!isSplit()) await new Promise<void>((resolve) => world.machines[0]!.life!.after(50, resolve));
     };
@@ -220,16 +220,16 @@ test('idle slots are checked rarely, and sleep in between', () =>
   inCluster(BACKGROUND, 4, async (world) => {
     await idle(world, 2000);
     const passesBefore = total(world, 'passes');
-    const asleep: boolean[] = [];
+    const quiesced: boolean[] = [];
     // Two periods of an idle slot.
     for (let sample = 0; sample < 100; sample++) {
       await idle(world, (2 * 24 * BACKGROUND.intervalMs) / 100);
       for (const groupId of world.groupIds())
-        asleep.push(world.replicasOf(groupId).every(({ status }) => status.asleep));
+        quiesced.push(world.replicasOf(groupId).every(({ status }) => status.quiesced));
     }
     const passes = total(world, 'passes') - passesBefore;
     assert.ok(passes >= 4 && passes <= 8, `${passes} passes`);
-    assert.ok(asleep.filter(Boolean).length > 0.9 * asleep.length);
+    assert.ok(quiesced.filter(Boolean).length > 0.9 * quiesced.length);
   }));
 
 test('background steps keep to the configured pace', () =>

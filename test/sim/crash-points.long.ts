@@ -7,7 +7,7 @@ import { RESHAPED, RESHAPED_ALONE, RESHAPED_BY_RANGE } from './reshape-story.js'
 import type { EndMode } from './sim-machine.js';
 
 const MODES: readonly EndMode[] = ['kill', 'drop', 'torn', 'scattered'];
-const STORIES = {
+const SCENARIOS = {
   'a life': LIFE,
   'a snapshot': INSTALL,
   'a split and a merge': RESHAPED,
@@ -17,13 +17,13 @@ const STORIES = {
 
 for (const mode of MODES) {
   for (const who of ['one', 'all'] as const) {
-    for (const [name, story] of Object.entries(STORIES)) {
+    for (const [name, scenario] of Object.entries(SCENARIOS)) {
       test(`${name}: a crash of ${who} at every effect: ${mode}`, async () => {
-        const effects = await countEffects(story);
+        const effects = await countEffects(scenario);
         const failures: string[] = [];
         for (let effect = 0; effect < effects; effect++) {
-          await crashAt(story, { effect, who, mode }).catch((why: Error) =>
-            failures.push(`effect ${effect}: ${why.message}`),
+          await crashAt(scenario, { effect, who, mode }).catch((reason: Error) =>
+            failures.push(`effect ${effect}: ${reason.message}`),
           );
         }
         assert.deepEqual(failures, []);

@@ -9,7 +9,7 @@ import { INSTALL } from './install-story.js';
 import { RESHAPED, RESHAPED_ALONE, RESHAPED_BY_RANGE } from './reshape-story.js';
 
 /** With fewer effects a story has lost something on the way. */
-const STORIES: readonly (readonly [name: string, story: Story, effectsMin: number])[] = [
+const SCENARIOS: readonly (readonly [name: string, scenario: Story, effectsMin: number])[] = [
   ['a life', LIFE, 400],
   ['a snapshot', INSTALL, 100],
   ['a split and a merge', RESHAPED, 500],
@@ -27,10 +27,10 @@ const CASES: readonly Case[] = [
   { who: 'all', mode: 'drop', every: 61 },
 ];
 
-for (const [name, story, effectsMin] of STORIES) {
+for (const [name, scenario, effectsMin] of SCENARIOS) {
   for (const one of CASES) {
     test(`${name}: an end of ${one.who} at one effect in ${one.every}: ${one.mode}`, () =>
-      assertOutlived(story, one, effectsMin));
+      assertOutlived(scenario, one, effectsMin));
   }
 }
 
@@ -42,13 +42,17 @@ for (const mode of ['drop', 'stop'] as const) {
 test('the same of a table by range: an end at one effect in 7: drop', () =>
   assertOutlived(RESHAPED_BY_RANGE, { who: 'one', mode: 'drop', every: 7 }, 50));
 
-async function assertOutlived(story: Story, { who, mode, every }: Case, effectsMin: number): Promise<void> {
-  const effects = await countEffects(story);
+async function assertOutlived(
+  scenario: Story,
+  { who, mode, every }: Case,
+  effectsMin: number,
+): Promise<void> {
+  const effects = await countEffects(scenario);
   assert.ok(effects >= effectsMin, `only ${effects} effects`);
   const failures: string[] = [];
   for (let effect = 0; effect < effects; effect += every) {
-    await crashAt(story, { effect, who, mode }).catch((why: Error) =>
-      failures.push(`effect ${effect}: ${why.message}`),
+    await crashAt(scenario, { effect, who, mode }).catch((reason: Error) =>
+      failures.push(`effect ${effect}: ${reason.message}`),
     );
   }
   assert.deepEqual(failures, []);

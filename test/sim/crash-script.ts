@@ -38,38 +38,38 @@ const STEP_MS_MAX = 20_000;
 const DOWN_US = 40_000;
 
 /** How many effects the undisturbed story has, up to where the judging begins. */
-export async function countEffects(story: Story, watch?: DiskWatch): Promise<number> {
+export async function countEffects(scenario: Story, watch?: DiskWatch): Promise<number> {
   let effects = -1;
   let told = 0;
   const effect = (_machine: SimMachine, kind: string): boolean => {
-    if (effects >= 0 && story.counts?.(kind) !== false) effects++;
+    if (effects >= 0 && scenario.counts?.(kind) !== false) effects++;
     return false;
   };
-  await runWorld({ seed: SEED, scenario: story.scenario, effect, watch }, async (world) => {
-    const workload = newWorkload(world, story.scenario);
-    await story.tell(world, workload, () => {
+  await runWorld({ seed: SEED, scenario: scenario.scenario, effect, watch }, async (world) => {
+    const workload = newWorkload(world, scenario.scenario);
+    await scenario.tell(world, workload, () => {
       effects = 0;
     });
     told = effects;
-    story.check(world);
+    scenario.check(world);
     return inOrder(world, workload);
   });
   return told;
 }
 
-export function crashAt(story: Story, point: CrashPoint, watch?: DiskWatch): Promise<RunResult> {
+export function crashAt(scenario: Story, point: CrashPoint, watch?: DiskWatch): Promise<RunResult> {
   let effects = -1;
   let world: World | undefined;
   const effect = (machine: SimMachine, kind: string): boolean => {
-    if (effects < 0 || story.counts?.(kind) === false || effects++ !== point.effect) return false;
+    if (effects < 0 || scenario.counts?.(kind) === false || effects++ !== point.effect) return false;
     const victims = point.who === 'one' ? [machine] : world!.machines;
     for (const victim of victims) end(world!, victim, point.mode);
     return point.mode !== 'stop';
   };
-  return runWorld({ seed: SEED, scenario: story.scenario, effect, watch }, async (own) => {
+  return runWorld({ seed: SEED, scenario: scenario.scenario, effect, watch }, async (own) => {
     world = own;
-    const workload = newWorkload(own, story.scenario);
-    await story.tell(own, workload, () => {
+    const workload = newWorkload(own, scenario.scenario);
+    await scenario.tell(own, workload, () => {
       effects = 0;
     });
     return inOrder(own, workload);
@@ -116,7 +116,7 @@ async function life(world: World, workload: Workload, from: () => void): Promise
     (own, s) => [own.setExpiring(s, 30), own.set('b', s), own.append('log0', s), own.get('a', s)],
     workload,
   );
-  for (const { node } of world.machines) void node?.checkpointer.round();
+  for (const { node } of world.machines) void node?.checkpointer.runRound();
   await world.scheduler.runUntil(world.scheduler.nowUs + 60_000);
   await say(
     world,
@@ -125,7 +125,7 @@ async function life(world: World, workload: Workload, from: () => void): Promise
     workload,
   );
   await say(world, 1, (own, s) => [own.flush(s), own.set('a', s), own.increment('count1', s)], workload);
-  for (const { node } of world.machines) void node?.checkpointer.round();
+  for (const { node } of world.machines) void node?.checkpointer.runRound();
   await say(world, 2, (own, s) => [own.append('log1', s), own.set('d', s), own.setExpiring(s, 20)], workload);
   crash(world, world.machines[0]!, 'kill');
   await say(
@@ -154,7 +154,7 @@ export async function say(
     number,
     machine,
     world,
-    world.dice(number),
+    world.rng(number),
     { pipeline: 4, thinkUsMax: 1000 },
     next,
   );
@@ -211,7 +211,7 @@ export const QUIET_WORLD: Scenario = {
       slotDirtyBytesMax: 1024 * KIB,
       dirtyBytesTarget: 1024 * KIB,
       dirtyBytesMax: 4096 * KIB,
-      clearingRestMs: 0,
+      gcPauseMs: 0,
     },
     snapshot: {
       chunkBytes: 256,
@@ -244,7 +244,7 @@ export const QUIET_WORLD: Scenario = {
   bursts: [],
   faults: [],
   commands: 0,
-  answersMin: 0,
+  repliesMin: 0,
   wallOffsetMsMax: 5,
   clocksStandStill: false,
   driftMax: 0.001,

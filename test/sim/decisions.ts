@@ -15,7 +15,7 @@ export class Decisions {
   private readonly commitIds = new Map<number, string>();
   private readonly fates = new Map<string, Fate>();
 
-  constructor(private readonly fail: (why: string) => void) {}
+  constructor(private readonly fail: (reason: string) => void) {}
 
   /** After each event. */
   look(managers: readonly Manager[]): void {
@@ -37,7 +37,7 @@ export class Decisions {
     const after = { name, rules: 'off' };
     manager.users.change({ name, before: undefined, after }).then(
       ({ isDone }) => this.fates.set(name, isDone ? 'done' : 'refused'),
-      (why) => this.fates.set(name, fateOf(why)),
+      (reason) => this.fates.set(name, fateOf(reason)),
     );
   }
 
@@ -52,7 +52,7 @@ export class Decisions {
   }
 }
 
-function fateOf(why: unknown): Fate {
-  if (!(why instanceof PmError)) throw why;
-  return why.message.startsWith('nothing was changed') ? 'refused' : 'unknown';
+function fateOf(reason: unknown): Fate {
+  if (!(reason instanceof PmError)) throw reason;
+  return reason.message.startsWith('nothing was changed') ? 'refused' : 'unknown';
 }

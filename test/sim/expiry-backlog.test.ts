@@ -21,7 +21,7 @@ const ROOMY = {
 
 /** Lets `count` keys expire with background removal switched off, so that all removals are caused by reads. */
 async function expire(cluster: ClockWorld, count: number): Promise<void> {
-  cluster.leader.node!.replicas.duePace.isOn = false;
+  cluster.leader.node!.replicas.expiryPacer.isEnabled = false;
   const script = `for/i=1,${count}/do/redis.call('SET','key'..i,'v','PX',500)/end`.replaceAll('/', '\t');
   assert.deepEqual(await cluster.ask(`EVAL ${script} 0`), [null]);
   await cluster.pass(600);
@@ -48,7 +48,7 @@ test('no read of the whole keyspace waits for a backlog of expired keys, or work
     }
     assert.ok(entriesLogged(cluster.world) - before <= 5);
     assert.ok(storedKeys(cluster) > 1);
-    cluster.leader.node!.replicas.duePace.isOn = true;
+    cluster.leader.node!.replicas.expiryPacer.isEnabled = true;
     await cluster.world.wait('the removal', 10_000, () => storedKeys(cluster) === 1);
     assert.deepEqual(await cluster.ask('DBSIZE'), [1]);
   }));
@@ -59,10 +59,10 @@ for (const by of [undefined, 'range'] as const)
       // The slot forgets its longest-lived key when that is deleted.
       await cluster.ask('SET stays v', 'SET deleted v', 'DEL deleted');
       await expire(cluster, KEYS / 2);
-      const { names } = cluster.world.replicasOf(cluster.world.groupIds()[0]!)[0]!.state;
-      const read = names.read.bind(names);
+      const { scanIndex } = cluster.world.replicasOf(cluster.world.groupIds()[0]!)[0]!.state;
+      const read = scanIndex.read.bind(scanIndex);
       let pages = 0;
-      names.read = (walk) => {
+      scanIndex.read = (walk) => {
         pages++;
         return read(walk);
       };

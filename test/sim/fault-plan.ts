@@ -46,7 +46,7 @@ export interface PlannedFault {
   readonly atLeader: boolean;
   readonly durationUs: number;
   /** The seed of its dice. */
-  readonly dice: number;
+  readonly rng: number;
 }
 
 export interface FaultSettings {
@@ -77,7 +77,7 @@ export function planFaults(
     const durationUs = durationOf(random, settings);
     const atLeader = random.below(2) === 0;
     const atUs = momentOf(random, lifeUs, bursts);
-    return { atUs, kind, machine, atLeader, durationUs, dice: random.u32() };
+    return { atUs, kind, machine, atLeader, durationUs, rng: random.u32() };
   });
   faults.sort((a, b) => a.atUs - b.atUs);
   return faults.map((fault, i) => ({ number: i + 1, ...fault }));
@@ -104,7 +104,7 @@ export function planSlotChanges(
       machine,
       atLeader: false,
       durationUs: 0,
-      dice: random.u32(),
+      rng: random.u32(),
     };
   });
 }
@@ -125,7 +125,7 @@ export function planMisrouting(
       machine: 1 + random.below(machines),
       atLeader: random.below(2) === 0,
       durationUs: 1 + random.below(2_000_000),
-      dice: random.u32(),
+      rng: random.u32(),
     }));
 }
 

@@ -60,7 +60,7 @@ const FLAP_US_MIN = 50_000;
 
 export class Faults {
   /** Those that struck, in order. */
-  readonly story: string[] = [];
+  readonly scenario: string[] = [];
   struck = 0;
   private active = false;
   private ambushes: Ambush[] = [];
@@ -127,7 +127,7 @@ export class Faults {
 
   /** What finds nothing to strike comes back some times. */
   private strike(fault: PlannedFault, attemptsLeft = ATTEMPTS_MAX): void {
-    const random = seededRandom(fault.dice, 0xfa17);
+    const random = seededRandom(fault.rng, 0xfa17);
     const did = this.strikers[fault.kind]({ fault, machine: this.machineOf(fault, random), random });
     if (did === undefined && attemptsLeft > 1)
       this.after(ATTEMPT_EVERY_US, () => this.strike(fault, attemptsLeft - 1));
@@ -145,7 +145,7 @@ export class Faults {
     this.struck++;
     this.world.counted(`fault ${kind}`);
     const at = (this.world.scheduler.nowUs / 1e6).toFixed(3);
-    this.story.push(`fault ${number} at ${at} s: ${did} (${(durationUs / 1e6).toFixed(3)} s)`);
+    this.scenario.push(`fault ${number} at ${at} s: ${did} (${(durationUs / 1e6).toFixed(3)} s)`);
   }
 
   private crash(fault: PlannedFault, machine: SimMachine, mode: EndMode): string | undefined {
@@ -173,7 +173,7 @@ export class Faults {
     const { node, life } = machine;
     if (node === undefined || life === undefined || node.stopping) return undefined;
     const close = async (): Promise<void> => {
-      await node.resign(200);
+      await node.transferLeaderships(200);
       await node.close();
       // Not from within: the life must not end in the middle of its own event.
       this.world.scheduler.after(1, 'node stopped', life, () => {
@@ -181,8 +181,8 @@ export class Faults {
         if (!this.active) this.world.bootIfDown(machine);
       });
     };
-    close().catch((why) => {
-      if (life.alive) this.world.scheduler.fail(why);
+    close().catch((reason) => {
+      if (life.alive) this.world.scheduler.fail(reason);
     });
     return `machine ${machine.number} is stopped`;
   }
@@ -268,12 +268,14 @@ export class Faults {
     const led = [...(machine.node?.replicas.all ?? [])].filter((slot) => slot.isLeader);
     const slot = pick<NodeSlot | undefined>(random, led);
     const to = pick(random, this.world.machines).nodeId;
-    return slot?.transferTo(to) ? `group ${slot.descriptor.groupId} is handed to node ${to}` : undefined;
+    return slot?.transferLeadershipTo(to)
+      ? `group ${slot.descriptor.groupId} is handed to node ${to}`
+      : undefined;
   }
 
   private checkpoint({ machine }: Strike): string | undefined {
     if (machine.node === undefined) return undefined;
-    void machine.node.checkpointer.round();
+    void machine.node.checkpointer.runRound();
     return `a checkpoint on machine ${machine.number}`;
   }
 

@@ -1,16 +1,16 @@
 /** Three simulated nodes that carry the placement manager, a firewall between them, and their health signals. */
 import type { Registry } from 'prom-client';
 import { nodeMetrics } from '../../src/node/admin/metrics.js';
-import { nodeConfigSchema, settingsOf } from '../../src/node/config/config.js';
+import { nodeConfigSchema, toNodeSettings } from '../../src/node/config/config.js';
 import type { Node } from '../../src/node/node.js';
-import { History } from '../../src/pm/dashboard/history.js';
-import { overviewOf } from '../../src/pm/dashboard/overview.js';
+import { ActivityHistory } from '../../src/pm/dashboard/history.js';
+import { buildOverview } from '../../src/pm/dashboard/overview.js';
 import { LeaderSearch } from '../../src/pm/health/leader-search.js';
 import type { Manager } from '../../src/pm/manager.js';
-import { healthOf } from '../../src/pm/services/health.js';
+import { createHealth } from '../../src/pm/services/health.js';
 import { clusterView } from '../../src/pm/services/views.js';
 import type { Reply } from '../../src/resp/reply.js';
-import type { Lane } from '../../src/rpc/transport/transport.js';
+import type { StreamKind } from '../../src/rpc/transport/transport.js';
 import { type Block, canConnect, type Metrics, NODE_IDS, type Signals } from '../cluster/network-faults.js';
 import { metadataGroup } from './calm-world.js';
 import { QUIET_WORLD } from './crash-script.js';
@@ -25,13 +25,13 @@ const KEYS = ['a', 'b', 'c'];
 export class FirewalledCluster {
   readonly world: World;
   /** Whether a message is silently lost, although its connection stays open. */
-  isLost: (to: number, lane: Lane) => boolean = () => false;
+  isLost: (to: number, lane: StreamKind) => boolean = () => false;
   private blocks: readonly Block[] = [];
   private readonly registries = new Map<object, Registry>();
 
   private constructor(scenario: Partial<Scenario>) {
     const network = { ...QUIET_WORLD.network, reconnectUsMax: 1_000_000, keepaliveUsMax: 6_000_000 };
-    const node = settingsOf(nodeConfigSchema.parse({ quiesceAfterMs: 1000 }));
+    const node = toNodeSettings(nodeConfigSchema.parse({ quiesceAfterMs: 1000 }));
     const shape = { slots: KEYS.length, balanceLeaders: true, isCarried: true, node, network };
     this.world = new World({ seed: 1, scenario: { ...QUIET_WORLD, ...shape, ...scenario } });
   }
@@ -106,8 +106,8 @@ export class FirewalledCluster {
       manager: {
         nodeId: machine.nodeId,
         status: clusterView(manager.state(), manager.nodeRegistry, manager.risks(), KEYS.length),
-        dashboard: overviewOf(manager, new History(), now, Number.POSITIVE_INFINITY),
-        metrics: await this.scrape(manager, () => healthOf(manager, leadership).metrics),
+        dashboard: buildOverview(manager, new ActivityHistory(), now, Number.POSITIVE_INFINITY),
+        metrics: await this.scrape(manager, () => createHealth(manager, leadership).metrics),
       },
     };
   }
@@ -136,7 +136,7 @@ export class FirewalledCluster {
       !canConnect(this.blocks, 'manager', nodeId, nodeIdOf(address.split(':')[0]!));
     const managers = this.world.carried!.living();
     for (const { life, leadership, manager, machine } of managers) {
-      const ask = async (address: string) => {
+      const queryLeader = async (address: string) => {
         const asked = managers.find((one) => one.address === address)!;
         if (!canConnect(this.blocks, 'manager', machine.nodeId, asked.machine.nodeId))
           throw new Error('blocked');
@@ -145,10 +145,11 @@ export class FirewalledCluster {
           leaderAddress: asked.leadership.leadingAddress ?? '',
         };
       };
-      new LeaderSearch({ env: life, leadership, catalog: manager.catalog, ask });
+      new LeaderSearch({ env: life, leadership, catalog: manager.catalog, queryLeader });
     }
     for (const { node, nodeId } of machines) {
-      node!['world'].canConnect = async (host) => canConnect(this.blocks, 'manager', nodeId, nodeIdOf(host));
+      node!['runtime'].canConnect = async (host) =>
+        canConnect(this.blocks, 'manager', nodeId, nodeIdOf(host));
       const transport = node!['transport']!;
       const send = transport.send.bind(transport);
       transport.send = (to, lane, message) => this.isLost(to, lane) || send(to, lane, message);

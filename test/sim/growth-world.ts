@@ -7,7 +7,7 @@
  */
 import assert from 'node:assert/strict';
 import type { TableInfo } from '../../src/cluster/topology.js';
-import type { WhyWhole } from '../../src/pm/slots/load-split-key.js';
+import type { SplitBlockedReason } from '../../src/pm/slots/load-split-key.js';
 import type { Reply } from '../../src/resp/reply.js';
 import type { Random } from '../../src/runtime/random.js';
 import { startCensus } from './census.js';
@@ -36,7 +36,7 @@ const STILL_KEYS = 40;
 const SLOTS_MAX = 8;
 const QUEUE = 'queue';
 /** Nothing fails here but by a fault of the program. */
-export const GROWTH_FLOORS: Floors = { answers: 500, faults: 0, losingShare: 0 };
+export const GROWTH_FLOORS: Floors = { replies: 500, faults: 0, losingShare: 0 };
 
 const { slot, binlog, ...node } = QUIET_WORLD.node;
 const CALM: Scenario = {
@@ -110,15 +110,15 @@ class Growth {
   private isOver = false;
   /** By key. */
   private readonly counts = new Map<string, number>();
-  private readonly dice: Random;
+  private readonly rng: Random;
   private readonly hasQueue: boolean;
 
   constructor(
     private readonly world: World,
     private readonly pace: Pace,
   ) {
-    this.dice = world.dice(50);
-    this.hasQueue = this.dice.below(2) === 0;
+    this.rng = world.rng(50);
+    this.hasQueue = this.rng.below(2) === 0;
   }
 
   async tell(): Promise<number> {
@@ -132,7 +132,8 @@ class Growth {
     const units = startUnits(world, world.scheduler.nowUs, goesOn);
     for (const client of world.clients) client.start();
     await this.pass('a slot for each node', 15, () => ledBy(world).every((led) => led > 0));
-    if (hasQueue) await this.pass('a reason why the queue is whole', 3, () => whyWhole(world) === 'together');
+    if (hasQueue)
+      await this.pass('a reason why the queue is whole', 3, () => reasonWhole(world) === 'together');
     const laterUs = world.scheduler.nowUs + 2 * MINUTE_US;
     await this.pass('two minutes more', 3, () => world.scheduler.nowUs >= laterUs);
     const { slots } = tableOf(world);
@@ -177,9 +178,7 @@ class Growth {
     const next = (): Next => (this.isOver ? undefined : ask());
     for (let at = 0; at < count; at++) {
       const number = world.clients.length + 1;
-      world.clients.push(
-        new SimClient(number, 1 + (at % 3), world, world.dice(100 + number), settings, next),
-      );
+      world.clients.push(new SimClient(number, 1 + (at % 3), world, world.rng(100 + number), settings, next));
     }
   }
 
@@ -197,7 +196,7 @@ class Growth {
   }
 
   private count(): Command {
-    const key = `count${this.dice.below(COUNTERS)}`;
+    const key = `count${this.rng.below(COUNTERS)}`;
     return { argv: ['INCR', key], settle: () => void this.counts.set(key, (this.counts.get(key) ?? 0) + 1) };
   }
 
@@ -209,7 +208,7 @@ class Growth {
       if (reply?.kind === 'array') found = reply.items;
     };
     const next = (): Next => (found === undefined ? { argv: ['MGET', ...keys], settle } : undefined);
-    const client = new SimClient(900, 2, world, world.dice(900), { pipeline: 1, thinkUsMax: HURRY_US }, next);
+    const client = new SimClient(900, 2, world, world.rng(900), { pipeline: 1, thinkUsMax: HURRY_US }, next);
     client.start();
     await world.wait('all counts', CHANGE_MS_MAX, () => client.ended);
     assert.deepEqual(found!.map(textOf), [...counts.values()].map(String));
@@ -222,7 +221,9 @@ function tableOf({ placement }: World, name = 'default'): TableInfo {
 
 /** Whether a node is splitting or merging slots now. */
 function isChanging({ machines }: World): boolean {
-  return machines.some(({ node }) => node!['membershipReconciler']['slotChanges']['running'].size > 0);
+  return machines.some(
+    ({ node }) => node!['membershipReconciler']['splitMergeScheduler']['running'].size > 0,
+  );
 }
 
 /** How many slots each node leads. */
@@ -230,7 +231,7 @@ function ledBy({ machines }: World): readonly number[] {
   return machines.map(({ node }) => [...node!.replicas.all].filter((slot) => slot.isLeader).length);
 }
 
-function whyWhole(world: World): WhyWhole | undefined {
+function reasonWhole(world: World): SplitBlockedReason | undefined {
   const table = tableOf(world, QUEUE);
-  return world.placement.pm!.manager.growth.whyWhole(table, table.groups[0]!.groupId);
+  return world.placement.pm!.manager.autoSplitter.splitBlockedReason(table, table.groups[0]!.groupId);
 }

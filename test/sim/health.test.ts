@@ -1,8 +1,8 @@
 /** Health signals in the simulator: during every network failure of the matrix, while a follower lags, and while a replica is moved. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { statusText } from '../../src/cli/diagnostics/status.js';
-import { nodeConfigSchema, settingsOf } from '../../src/node/config/config.js';
+import { formatStatus } from '../../src/cli/diagnostics/status.js';
+import { nodeConfigSchema, toNodeSettings } from '../../src/node/config/config.js';
 import { assertTruthful, NETWORK_FAULTS, NODE_IDS } from '../cluster/network-faults.js';
 import { FirewalledCluster } from './firewalled-cluster.js';
 
@@ -71,7 +71,7 @@ test('a follower that answers heartbeats but receives no entries is lagging unti
   assert.ok(nodes.get(1)!.metrics.get('talus_replication_lag_seconds')! >= 15);
   assert.equal(nodes.get(1)!.metrics.get('talus_replication_lag_entries'), 3);
   assert.equal(manager!.metrics.get('talus_pm_slots_short'), 3);
-  assert.match(statusText(manager!.status), / 3\(-1\ds\)/);
+  assert.match(formatStatus(manager!.status), / 3\(-1\ds\)/);
   cluster.isLost = () => false;
   await run(cluster, 3);
   assertTruthful([], await cluster.signals());
@@ -93,7 +93,7 @@ test('a crashed node is down at once, and never makes the others unready', async
 });
 
 test('a move is stalled while its snapshot fails, but not while the snapshot is merely slow', async (context) => {
-  const defaults = settingsOf(nodeConfigSchema.parse({ quiesceAfterMs: 1000 }));
+  const defaults = toNodeSettings(nodeConfigSchema.parse({ quiesceAfterMs: 1000 }));
   const snapshot = { ...defaults.snapshot, chunkBytes: 1024, bytesPerSecond: 1024 };
   const cluster = await FirewalledCluster.start({ replicas: 1, slots: 1, node: { ...defaults, snapshot } });
   context.after(() => cluster.stop());

@@ -47,6 +47,6 @@ async function tell(world: World, workload: Workload, from: () => void): Promise
 }
 
 async function checkpoint(world: World): Promise<void> {
-  for (const { node } of world.machines) void node?.checkpointer.round();
+  for (const { node } of world.machines) void node?.checkpointer.runRound();
   await world.scheduler.runUntil(world.scheduler.nowUs + CHECKPOINT_US);
 }

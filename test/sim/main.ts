@@ -113,10 +113,11 @@ async function single(seed: number, options: RunOptions): Promise<number> {
     for (const line of first.faults) say(line);
     say(`seed ${seed}: ${first.events} events, ${first.virtualMs} ms, trace ${first.traceHash}, in order`);
     return 0;
-  } catch (why) {
-    say(`${(why as Error).stack}`);
-    if (why instanceof RunFailure) say([...why.faults, (why.cause as Error).stack, why.report].join('\n'));
-    say(sentenceOf(seed, (why as Error).message, options));
+  } catch (error) {
+    say(`${(error as Error).stack}`);
+    if (error instanceof RunFailure)
+      say([...error.faults, (error.cause as Error).stack, error.report].join('\n'));
+    say(sentenceOf(seed, (error as Error).message, options));
     return 1;
   }
 }

@@ -10,7 +10,12 @@ import type { TableInfo, Topology } from '../../src/cluster/topology.js';
 import type { Node } from '../../src/node/node.js';
 import { TopologyView } from '../../src/node/topology/topology-view.js';
 import type { Random } from '../../src/runtime/random.js';
-import { slotAfter, slotOfGroup, withNewSlot, withoutSource } from '../../src/slot/model/table-layout.js';
+import {
+  slotAfter,
+  slotOfGroup,
+  tableAfterMerge,
+  tableAfterSplit,
+} from '../../src/slot/model/table-layout.js';
 import { pick } from './swarm.js';
 
 export const MISROUTINGS = ['stale', 'premature', 'invented'] as const;
@@ -46,14 +51,18 @@ export function misroute(
 
 function withPlannedChanges(planned: TableInfo): TableInfo {
   const split = (planned.cuts ?? []).reduce(
-    (table, cut) => withNewSlot(table, cut, desiredMembers(table.groups[slotOfGroup(table, cut.groupId)!]!)),
+    (table, cut) =>
+      tableAfterSplit(table, cut, desiredMembers(table.groups[slotOfGroup(table, cut.groupId)!]!)),
     planned,
   );
-  return (planned.merges ?? []).reduce(withoutSource, split);
+  return (planned.merges ?? []).reduce(tableAfterMerge, split);
 }
 
 function withInventedMerge(table: TableInfo, slot: number): TableInfo {
   const next = slotAfter(table, slot);
   if (next === undefined) return table;
-  return withoutSource(table, { groupId: table.groups[slot]!.groupId, guestId: table.groups[next]!.groupId });
+  return tableAfterMerge(table, {
+    groupId: table.groups[slot]!.groupId,
+    guestId: table.groups[next]!.groupId,
+  });
 }

@@ -4,7 +4,7 @@
  * In the end every node takes copies again, and what was begun must end: a copy that has no place would wait for ever, and rightly so.
  */
 
-import { changingGroups } from '../../src/cluster/changing-groups.js';
+import { splittingOrMergingGroups } from '../../src/cluster/changing-groups.js';
 import { isRunning } from '../../src/pm/operations/operation.js';
 import type { Random } from '../../src/runtime/random.js';
 import { isByRange, slotOf } from '../../src/slot/model/table-layout.js';
@@ -67,6 +67,6 @@ export function isOver({ pm }: SimPlacement): boolean {
   if (pm === undefined || state === undefined) return false;
   const draining = state.nodes.filter((node) => node.draining);
   for (const { nodeId } of draining) pm.manager.operations.activate(String(nodeId)).catch(() => {});
-  const isChanging = state.tables.some((table) => changingGroups(table).size > 0);
+  const isChanging = state.tables.some((table) => splittingOrMergingGroups(table).size > 0);
   return draining.length === 0 && !isChanging && !state.operations.some(isRunning);
 }

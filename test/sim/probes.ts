@@ -8,20 +8,20 @@ import { ConsistencyChecker } from '../../src/node/consistency/checker.js';
 import type { NodeSlot } from '../../src/node/node-slot.js';
 import { Forwarder } from '../../src/node/routing/forwarder.js';
 import { Leader } from '../../src/raft/leader.js';
-import { Transfer } from '../../src/raft/leadership-transfer.js';
+import { LeadershipTransfer } from '../../src/raft/leadership-transfer.js';
 import { Progress } from '../../src/raft/progress.js';
-import { Rest } from '../../src/raft/quiescence.js';
+import { Quiescence } from '../../src/raft/quiescence.js';
 import { Raft } from '../../src/raft/raft.js';
 import { ReadRounds } from '../../src/raft/read-index.js';
 import { Admission } from '../../src/slot/admission.js';
-import { EntryRun } from '../../src/slot/apply/entry-execution.js';
+import { EntryExecution } from '../../src/slot/apply/entry-execution.js';
 import { EarlyApply } from '../../src/slot/async/early-apply.js';
 import { Freezer } from '../../src/slot/checkpoint/freezer.js';
-import type { Group } from '../../src/slot/model/request-body.js';
-import type { Taken } from '../../src/slot/requests/pending-request.js';
+import type { RequestBody } from '../../src/slot/model/request-body.js';
+import type { PendingRequest } from '../../src/slot/requests/pending-request.js';
 import { Reads } from '../../src/slot/requests/reads.js';
 import type { SlotRequest } from '../../src/slot/requests/request.js';
-import { Requests } from '../../src/slot/requests/request-tracker.js';
+import { RequestTracker } from '../../src/slot/requests/request-tracker.js';
 import { Slot } from '../../src/slot/slot.js';
 import type { RarePath } from './coverage.js';
 
@@ -33,7 +33,7 @@ export interface Probed {
   readAsked(requests: object, context: number): void;
   readKnown(requests: object, context: number, index: number): void;
   readAtOnce(slot: NodeSlot): void;
-  readRan(slot: NodeSlot, group: Group): void;
+  readRan(slot: NodeSlot, group: RequestBody): void;
 }
 
 let probed: Probed | undefined;
@@ -85,46 +85,46 @@ around(Leader.prototype, 'propose', (_leader, _given, call) => {
   const result = call() as ReturnType<Leader['propose']>;
   met(
     'proposal refused: uncommitted log full',
-    result.kind === 'refused' && result.why === 'uncommittedFull',
+    result.kind === 'refused' && result.reason === 'uncommittedFull',
   );
   return result;
 });
 
 around(Leader.prototype, 'leaseHolds', (leader: Leader, _given, call) => {
   const holds = call();
-  const refused = holds === false && leader['committedOwnTerm'] && !leader.transfer.leaseGivenUp;
-  met('lease refused after a pause', refused && probed!.pausedLately());
+  const rejected = holds === false && leader['hasCommittedInTerm'] && !leader.transfer.leaseRevoked;
+  met('lease refused after a pause', rejected && probed!.pausedLately());
   return holds;
 });
 
 around(ReadRounds.prototype, 'answerLeased', (rounds: ReadRounds, _given, call) => {
-  const before = rounds['arrived'].length;
+  const before = rounds['queued'].length;
   call();
-  met('read served by lease', rounds['arrived'].length < before);
+  met('read served by lease', rounds['queued'].length < before);
 });
 
 around(Leader.prototype, 'handOverWhenRemoved', (leader: Leader, _given, call) => {
-  const before = leader.transfer.underWay;
+  const before = leader.transfer.inProgress;
   call();
-  met('removed leader hands over', !before && leader.transfer.underWay);
+  met('removed leader hands over', !before && leader.transfer.inProgress);
 });
 
-around(Rest.prototype, 'fallAsleepWhenAllDo', (rest: Rest, _given, call) => {
-  const before = rest.asleep;
+around(Quiescence.prototype, 'fallAsleepWhenAllDo', (rest: Quiescence, _given, call) => {
+  const before = rest.quiesced;
   call();
-  met('group slept', !before && rest.asleep);
+  met('group slept', !before && rest.quiesced);
 });
 
-around(Rest.prototype, 'use', (rest: Rest, _given, call) => {
-  met('sleeping leader woken', rest.asleep);
+around(Quiescence.prototype, 'use', (rest: Quiescence, _given, call) => {
+  met('sleeping leader woken', rest.quiesced);
   return call();
 });
 
 around(Raft.prototype, 'suspectLeader', (raft: Raft, [leader], call) => {
-  const { asleep, role, leader: own } = raft.status;
+  const { quiesced, role, leader: own } = raft.status;
   met('voter suspects its leader', role === 'follower' && own === leader);
   call();
-  met('sleeper woken by a node that is gone', asleep && !raft.status.asleep);
+  met('sleeper woken by a node that is gone', quiesced && !raft.status.quiesced);
 });
 
 around(Raft.prototype, 'wokenBy', (_raft, _given, call) => {
@@ -138,10 +138,10 @@ around(ReadRounds.prototype, 'refuseAll', (rounds: ReadRounds, _given, call) => 
   return call();
 });
 
-around(Transfer.prototype, 'tick', (transfer: Transfer, _given, call) => {
-  const before = transfer.underWay;
+around(LeadershipTransfer.prototype, 'tick', (transfer: LeadershipTransfer, _given, call) => {
+  const before = transfer.inProgress;
   call();
-  met('transfer aborted', before && !transfer.underWay);
+  met('transfer aborted', before && !transfer.inProgress);
 });
 
 around(Slot.prototype, 'loadEntries', (_slot, _given, call) => {
@@ -160,15 +160,15 @@ around(Freezer.prototype, 'freeze', (freezer: Freezer, _given, call) => {
   return ready;
 });
 
-around(EntryRun.prototype, 'go', (_run, _given, call) => {
+around(EntryExecution.prototype, 'go', (_run, _given, call) => {
   const needs = call();
   met('page fault in an entry', needs !== undefined);
   return needs;
 });
 
 around(Admission.prototype, 'passedLocks', (_admission, [given], call) => {
-  const taken = given as Taken<unknown>;
-  met('read served by a follower', taken.request.here);
+  const taken = given as PendingRequest<unknown>;
+  met('read served by a follower', taken.request.allowFollowerRead);
   call();
   met('session order held back', taken.state === 'held');
 });
@@ -176,9 +176,9 @@ around(Admission.prototype, 'passedLocks', (_admission, [given], call) => {
 const forwarded = new WeakSet<object>();
 
 around(Forwarder.prototype, 'send', (_forwarder, given, call) => {
-  const { kind, group } = given[3] as Pick<SlotRequest<unknown>, 'kind' | 'group'>;
-  met('forwarded read retried', kind === 'read' && forwarded.has(group));
-  forwarded.add(group);
+  const { kind, body } = given[3] as Pick<SlotRequest<unknown>, 'kind' | 'body'>;
+  met('forwarded read retried', kind === 'read' && forwarded.has(body));
+  forwarded.add(body);
   return call();
 });
 
@@ -190,18 +190,18 @@ around(Admission.prototype, 'readNow', (admission, _given, call) => {
   return replies;
 });
 
-around(Requests.prototype, 'askFor', (requests: object, [context], call) => {
+around(RequestTracker.prototype, 'askFor', (requests: object, [context], call) => {
   probed!.readAsked(requests, context as number);
   return call();
 });
 
-around(Requests.prototype, 'readIndexKnown', (requests: object, [context, index], call) => {
+around(RequestTracker.prototype, 'readIndexKnown', (requests: object, [context, index], call) => {
   probed!.readKnown(requests, context as number, index as number);
   return call();
 });
 
 around(Reads.prototype, 'repliesTo', (reads, [group], call) => {
-  probed!.readRan(reads['slot'] as NodeSlot, group as Group);
+  probed!.readRan(reads['slot'] as NodeSlot, group as RequestBody);
   return call();
 });
 

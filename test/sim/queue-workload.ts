@@ -42,11 +42,11 @@ export class QueueWorkload {
 
   pop(): Command {
     const seconds = WAIT_SECONDS[this.random.below(WAIT_SECONDS.length)]!;
-    const dice = this.random.below(8);
-    if (dice < 2) return this.taking('BLPOP', this.queue(), this.queue(), this.queue(), seconds);
-    if (dice === 2) return this.taking('BRPOP', this.queue(), seconds);
-    if (dice < 6) return this.moving(seconds);
-    if (dice === 6) return this.taking('BZPOPMIN', this.ranking(), this.ranking(), seconds);
+    const rng = this.random.below(8);
+    if (rng < 2) return this.taking('BLPOP', this.queue(), this.queue(), this.queue(), seconds);
+    if (rng === 2) return this.taking('BRPOP', this.queue(), seconds);
+    if (rng < 6) return this.moving(seconds);
+    if (rng === 6) return this.taking('BZPOPMIN', this.ranking(), this.ranking(), seconds);
     return this.taking(
       'BLMPOP',
       seconds,

@@ -49,22 +49,22 @@ test('slot time keeps pace with the clock, however long an entry takes and howev
   let nowMs = 5000;
   const env: Env = {
     monotonicMs: () => nowMs,
-    latelyMs: () => nowMs,
+    cachedMonotonicMs: () => nowMs,
     wallMs: () => 1_000_000 + nowMs,
     after: () => ({ cancel: () => {} }),
     defer: () => {},
-    turnMs: () => 0,
+    loopIterationMs: () => 0,
     random: seededRandom(1) as Random,
     log: silentLog,
   };
   const clock = new SlotClock(env);
-  clock.lead();
-  const firstMs = clock.stamp();
+  clock.becomeLeader();
+  const firstMs = clock.nextStamp();
   let stamp = firstMs;
   for (let entry = 0; entry < 100; entry++) {
     nowMs += 50.7;
     clock.observe(stamp);
-    stamp = clock.stamp();
+    stamp = clock.nextStamp();
   }
   assert.ok(Math.abs(stamp - firstMs - 5070) <= 1, `${stamp - firstMs} ms of 5070`);
 });

@@ -53,7 +53,7 @@ export async function reshape(world: World, slots: number): Promise<void> {
   const asked = isCut
     ? operations.splitSlot('default', 0, { key: 'c' })
     : operations.setSlots('default', slots);
-  asked.catch((why) => world.scheduler.fail(why));
+  asked.catch((reason) => world.scheduler.fail(reason));
   const isDone = (): boolean => manager.state().tables[0]!.slots === slots && isOver(world.placement);
   await world.wait(`${slots} slots`, STEP_MS_MAX, isDone);
 }

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { NodeSlot } from '../../src/node/node-slot.js';
-import { desiredOf } from '../../src/node/topology/members.js';
+import { desiredMemberIds } from '../../src/node/topology/members.js';
 import type { MemberId } from '../../src/raft/message.js';
 import { askWorld } from './asked-world.js';
 import { startCensus } from './census.js';
@@ -54,11 +54,11 @@ test('two slots whose copies came apart after one was promised to the other get 
       NodeSlot,
       NodeSlot,
     ];
-    target.reshaping.propose({ kind: 'expectMerge', groupId: source.descriptor.groupId });
-    await world.wait('the promise', 1000, () => target.state.own.expectedSource !== undefined);
+    target.splitMerge.propose({ kind: 'expectMerge', groupId: source.descriptor.groupId });
+    await world.wait('the promise', 1000, () => target.state.ownership.expectedSource !== undefined);
     const desired = (): readonly MemberId[] => {
       const { groups } = world.placement.topology!.tables[0]!;
-      return desiredOf(groups.find(({ groupId }) => groupId === source.descriptor.groupId)!);
+      return desiredMemberIds(groups.find(({ groupId }) => groupId === source.descriptor.groupId)!);
     };
     void world.placement.pm!.manager.setReplicas('default', 1);
     await world.wait('the wish', 1000, () => desired().length === 1);
@@ -90,7 +90,7 @@ test('a merge that is asked for while a member is down waits until it is back, a
     const merged = reshape(world, 1);
     let held = 0;
     await pass(12_000, () => {
-      held += slots().filter(({ reshaping }) => reshaping.isHeld).length;
+      held += slots().filter(({ splitMerge }) => splitMerge.blocksWrites).length;
     });
     assert.equal(held, 0, 'writes go on');
     away.boot();

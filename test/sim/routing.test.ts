@@ -40,7 +40,7 @@ test('a slot that was never split or merged does not lock or write the key of it
       ['RPUSH', LOW, 'moved'],
       ['RPUSH', HIGH, 'kept'],
     ]);
-    const random = { ...world.dice(1), u32: () => 0, below: () => 0 };
+    const random = { ...world.rng(1), u32: () => 0, below: () => 0 };
     const ends = world.machines.map(({ node }) => misroute(node!, 'invented', [], random));
     const replies = send(world, 1, 'LMOVE', LOW, HIGH, 'LEFT', 'RIGHT');
     await pass(world, 100);
@@ -61,10 +61,10 @@ test('a rejection during a planned merge does not make a node believe that the m
     void world.placement.pm!.manager.operations.mergeSlot('default', 0).catch(() => {});
     await pass(world, 500);
     for (const { node } of world.machines.slice(0, 2)) {
-      assert.notEqual(node!.topology().mergeOf(source), undefined);
+      assert.notEqual(node!.topology().plannedMerge(source), undefined);
       for (const groupId of [target, source])
         node!.rangeReported(groupId, node!.replicas.rangeOf(groupId)!, node!.topology().epoch);
-      assert.notEqual(node!.topology().place(source), undefined);
+      assert.notEqual(node!.topology().locate(source), undefined);
     }
     assert.deepEqual((await ask([['GET', HIGH]])).map(show), ['"v"']);
     world.bootIfDown(away);
@@ -87,7 +87,7 @@ for (const [before, after] of [
       await world.wait('the change', 10_000, () =>
         world
           .replicasOf(first)
-          .every(({ state }) => state.own.interval !== undefined && !state.own.isChanging),
+          .every(({ state }) => state.ownership.interval !== undefined && !state.ownership.needsHandover),
       );
       for (const { number, node } of world.machines) {
         assert.equal(await replyTo(world, send(world, number, 'MGET', LOW, HIGH)), '["low", "high"]');
@@ -121,12 +121,12 @@ test('no write is logged behind the step that gives up its key, even if the merg
     await ask([['SET', HIGH, 'old']]);
     const [target, source] = world.groupIds() as [number, number];
     const leader = leaderOf(world, source);
-    leader.reshaping.hold();
+    leader.splitMerge.pauseWrites();
     const replies = send(world, 1, 'SET', HIGH, 'new');
     await pass(world, 50);
-    leader.reshaping.propose({ kind: 'leave', target: { groupId: target, hasAll: false } });
+    leader.splitMerge.propose({ kind: 'leave', target: { groupId: target, isComplete: false } });
     const { lastIndex } = leader.status;
-    leader.reshaping.letGo();
+    leader.splitMerge.resumeWrites();
     await pass(world, 50);
     assert.equal(leader.status.lastIndex, lastIndex);
     await reshape(world, 1);
@@ -139,7 +139,7 @@ test('a lagging replica takes its range from the log, not from a topology that i
     const [first] = world.groupIds() as [number];
     const follower = world.replicasOf(first).find((slot) => !slot.isLeader)!;
     // This is what the replica is opened with if its node already knows of a later split.
-    follower.state.own.initialInterval = { from: 0, to: 1 };
+    follower.state.ownership.initialInterval = { from: 0, to: 1 };
     const script = "return redis.call('incr', KEYS[1])";
     assert.deepEqual((await ask([['EVAL', script, '1', LOW]])).map(show), [':1']);
     await world.wait('equal replicas', 2000, () => world.allEqual());

@@ -10,8 +10,8 @@ const ONE_BY_ONE: ClientSettings = { pipeline: 1, thinkUsMax: 2000 };
 const COUNTS = ['1', '5', '100'];
 
 export async function scanMeets(world: World, keys: ReadonlySet<string>): Promise<void> {
-  const dice = world.dice(PURPOSE);
-  const count = COUNTS[dice.below(COUNTS.length)]!;
+  const rng = world.rng(PURPOSE);
+  const count = COUNTS[rng.below(COUNTS.length)]!;
   const met = new Set<string>();
   let cursor = '0';
   let isOver = false;
@@ -32,7 +32,7 @@ export async function scanMeets(world: World, keys: ReadonlySet<string>): Promis
   let client: SimClient | undefined;
   await world.wait('a scan to its end', SCAN_MS_MAX, () => {
     if (!isOver && (client === undefined || client.ended)) {
-      client = new SimClient(PURPOSE, 1 + dice.below(world.machines.length), world, dice, ONE_BY_ONE, next);
+      client = new SimClient(PURPOSE, 1 + rng.below(world.machines.length), world, rng, ONE_BY_ONE, next);
       client.start();
     }
     return isOver;

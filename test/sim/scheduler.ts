@@ -85,8 +85,8 @@ export class Scheduler {
   }
 
   /** Ends the run: from outside an event (a rejected promise), or from an oracle inside one. The first one counts. */
-  fail(why: unknown): void {
-    this.failure ??= why instanceof Error ? why : new Error(String(why));
+  fail(reason: unknown): void {
+    this.failure ??= reason instanceof Error ? reason : new Error(String(reason));
   }
 
   /** Runs events until `done`, or until virtual time `limitUs`; answers whether `done` came first. */
@@ -97,8 +97,8 @@ export class Scheduler {
           const verdict = this.runSlice(limitUs, done);
           if (verdict === undefined) setImmediate(turn);
           else resolve(verdict);
-        } catch (why) {
-          reject(why);
+        } catch (error) {
+          reject(error);
         }
       };
       setImmediate(turn);
@@ -142,8 +142,8 @@ export class Scheduler {
     this.unseen = undefined;
     try {
       this.afterEvent(event.owner);
-    } catch (why) {
-      this.fail(why);
+    } catch (error) {
+      this.fail(error);
     }
   }
 
@@ -167,8 +167,8 @@ export class Scheduler {
     try {
       event.run();
       this.drain?.();
-    } catch (why) {
-      this.fail(why);
+    } catch (error) {
+      this.fail(error);
     }
   }
 

@@ -115,7 +115,7 @@ export class ClientConnection implements ByteStream {
       remoteAddress,
       localAddress,
       limits,
-      turns: new FairScheduler((run) => life.defer(run)),
+      scheduler: new FairScheduler((run) => life.defer(run)),
     };
     this.server = new Connection(this, options, (connection) => this.options.open(connection));
   }

@@ -52,7 +52,7 @@ export class SimClient {
   private isQueueing = false;
   private sessions = 0;
   /** Replies taken in, for telling whether there was one in time. */
-  private answered = 0;
+  private replied = 0;
   private stopped = false;
   private pause: ScheduledEvent | undefined;
 
@@ -156,7 +156,7 @@ export class SimClient {
     if (!this.isQueueing && this.random.below(WORD_EVERY) === 0) commands.push(this.ownWord());
     this.waiting.push(...commands);
     this.connection!.send(Buffer.concat(commands.map((command) => encodeCommand(command.argv))));
-    this.expectAnswer();
+    this.expectReply();
     return quietUs;
   }
 
@@ -170,11 +170,11 @@ export class SimClient {
     return { argv: [ECHO, word], settle };
   }
 
-  private expectAnswer(): void {
-    const { answered, session } = this;
+  private expectReply(): void {
+    const { replied, session } = this;
     this.world.scheduler.after(PATIENCE_US, 'client patience', undefined, () => {
       const [oldest] = this.waiting;
-      if (this.session === session && this.answered === answered && oldest !== undefined)
+      if (this.session === session && this.replied === replied && oldest !== undefined)
         throw new Error(
           `${oldest.argv.join(' ').slice(0, 100)} got neither an answer nor a closed connection`,
         );
@@ -182,7 +182,7 @@ export class SimClient {
   }
 
   private take(reply: Reply): void {
-    this.answered++;
+    this.replied++;
     const command = this.waiting.shift();
     if (command === undefined) throw new Error(`a reply that nobody asked for: ${JSON.stringify(reply)}`);
     if (command.argv[0] === ECHO) return command.settle('done', reply);
@@ -217,12 +217,12 @@ function selectOf(table: string): Command {
 }
 
 /** These say that nothing happened and nothing will. */
-const REFUSALS = ['CLUSTERDOWN', 'TRYAGAIN', 'LOADING', 'EXECABORT', 'MISCONF the disk is nearly full'];
+const REJECTIONS = ['CLUSTERDOWN', 'TRYAGAIN', 'LOADING', 'EXECABORT', 'MISCONF the disk is nearly full'];
 
 export function fateOf(command: Command, reply: Reply): Fate {
   if (reply.kind !== 'error') return 'done';
-  if (command.mayAnswer !== undefined && reply.text.startsWith(command.mayAnswer)) return 'done';
+  if (command.mayReply !== undefined && reply.text.startsWith(command.mayReply)) return 'done';
   if (reply.text.startsWith('UNCERTAIN')) return 'unknown';
-  if (REFUSALS.some((refusal) => reply.text.startsWith(refusal))) return 'refused';
+  if (REJECTIONS.some((rejection) => reply.text.startsWith(rejection))) return 'refused';
   throw new Error(`${command.argv.join(' ').slice(0, 100)} was answered ${reply.text}`);
 }

@@ -4,10 +4,10 @@
  * Events never carry a message, only the word that the head of a lane may arrive: so neither dice nor pauses reorder a lane.
  * Messages are copied when sent: what the sender does with its buffer afterwards is its own affair.
  */
-import { isAnswer, type Lane, type NodeId } from '../../src/rpc/transport/transport.js';
+import { isResponseStream, type NodeId, type StreamKind } from '../../src/rpc/transport/transport.js';
 import type { SimNetwork, SimTransport } from './sim-network.js';
 
-export const LANE_CODES: Readonly<Record<Lane, number>> = {
+export const LANE_CODES: Readonly<Record<StreamKind, number>> = {
   control: 1,
   sync: 2,
   ack: 3,
@@ -18,7 +18,7 @@ export const LANE_CODES: Readonly<Record<Lane, number>> = {
 };
 
 interface LaneQueue {
-  readonly lane: Lane;
+  readonly lane: StreamKind;
   readonly sender: SimTransport;
   readonly receiver: SimTransport;
   readonly messages: Buffer[];
@@ -35,7 +35,7 @@ export class Connection {
   broken = false;
   /** The acceptor has a newer one of this dialer. */
   private replaced = false;
-  private readonly lanes = new Map<Lane, LaneQueue>();
+  private readonly lanes = new Map<StreamKind, LaneQueue>();
 
   constructor(
     private readonly network: SimNetwork,
@@ -48,7 +48,7 @@ export class Connection {
     return (a === from && b === to) || (a === to && b === from);
   }
 
-  send(lane: Lane, message: Buffer): boolean {
+  send(lane: StreamKind, message: Buffer): boolean {
     const queue = this.queueOf(lane);
     const full = queue.bytes > 0 && queue.bytes + message.length > this.network.laneBytesMax;
     if (full && lane !== 'control') return this.network.laneFull();
@@ -64,7 +64,7 @@ export class Connection {
   }
 
   /** Outside of the lane's order, and whatever becomes of the link and the connection meanwhile. */
-  private stray(lane: Lane, message: Buffer, delayUs: number): void {
+  private stray(lane: StreamKind, message: Buffer, delayUs: number): void {
     const { sender, receiver } = this.queueOf(lane);
     if (this.network.isCut(sender.nodeId, receiver.nodeId)) return;
     const run = (): void => receiver.handlers.onMessage(sender.nodeId, lane, message);
@@ -83,7 +83,9 @@ export class Connection {
   break(): void {
     this.broken = true;
     for (const queue of this.lanes.values()) {
-      const readable = isAnswer(queue.lane) ? 0 : this.network.random.below(queue.messages.length + 1);
+      const readable = isResponseStream(queue.lane)
+        ? 0
+        : this.network.random.below(queue.messages.length + 1);
       queue.messages.length = readable;
     }
   }
@@ -92,10 +94,12 @@ export class Connection {
     this.replaced = true;
   }
 
-  private queueOf(lane: Lane): LaneQueue {
+  private queueOf(lane: StreamKind): LaneQueue {
     let queue = this.lanes.get(lane);
     if (queue === undefined) {
-      const [sender, receiver] = isAnswer(lane) ? [this.acceptor, this.dialer] : [this.dialer, this.acceptor];
+      const [sender, receiver] = isResponseStream(lane)
+        ? [this.acceptor, this.dialer]
+        : [this.dialer, this.acceptor];
       queue = { lane, sender, receiver, messages: [], bytes: 0, lastArrivalUs: 0, stalled: 0 };
       this.lanes.set(lane, queue);
     }
@@ -118,7 +122,7 @@ export class Connection {
   private arrive(queue: LaneQueue): void {
     const { sender, receiver } = queue;
     if (queue.messages.length === 0 || this.replaced) return;
-    if ((this.broken || !this.up) && isAnswer(queue.lane)) return this.discard(queue);
+    if ((this.broken || !this.up) && isResponseStream(queue.lane)) return this.discard(queue);
     if (this.network.isCut(sender.nodeId, receiver.nodeId)) {
       if (!this.broken) queue.stalled++;
       return;

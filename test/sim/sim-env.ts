@@ -6,7 +6,7 @@
  *   (the crash came within an event) but can't touch the world.
  * - Deferred calls keep the order in which they were asked for.
  */
-import { type Env, type Log, type Timer, TURN_BUDGET_MS } from '../../src/runtime/env.js';
+import { type Env, LOOP_BUDGET_MS, type Log, type Timer } from '../../src/runtime/env.js';
 import type { Random } from '../../src/runtime/random.js';
 import type { Owner, Scheduler } from './scheduler.js';
 
@@ -57,7 +57,7 @@ export class ProcessLife implements Env, Owner {
     return this.originMs + ((nowUs - this.bornUs - this.sleptUs(nowUs)) * this.clock.rate) / 1000;
   }
 
-  latelyMs(): number {
+  cachedMonotonicMs(): number {
     return this.monotonicMs();
   }
 
@@ -84,8 +84,8 @@ export class ProcessLife implements Env, Owner {
   }
 
   /** No time passes within an event: the dice say when others must have their turn. */
-  turnMs(): number {
-    return this.random.below(SPENT_ONCE_IN) === 0 ? TURN_BUDGET_MS : 0;
+  loopIterationMs(): number {
+    return this.random.below(SPENT_ONCE_IN) === 0 ? LOOP_BUDGET_MS : 0;
   }
 
   pause(forUs: number): void {

@@ -2,7 +2,7 @@
  * Files in memory, with a disk's crashes: the second seam of the simulated world.
  *
  * The disk has two images. The cached one is what the running process sees; the durable one is what a power cut leaves. `sync`
- * moves a file's content over, `syncFolder` the names of a folder. Every effect (one append, one sync, one rename) goes through
+ * moves a file's content over, `syncDirectory` the names of a folder. Every effect (one append, one sync, one rename) goes through
  * `schedule` and happens when the world lets it, so the world can cut the power between any two.
  *
  * `crash` decides what becomes of everything in between:
@@ -35,7 +35,7 @@ interface Inode {
 
 /** What all incarnations share. */
 interface Disk {
-  readonly folders: Set<string>;
+  readonly directories: Set<string>;
   names: Map<string, Inode>;
   durableNames: Map<string, Inode>;
   capacityBytes: number;
@@ -113,17 +113,17 @@ export class SimFiles implements Files {
     this.disk.capacityBytes = bytes;
   }
 
-  makeFolder(path: string): Promise<void> {
+  createDirectory(path: string): Promise<void> {
     return this.effect(`makeFolder ${path}`, () => {
-      this.disk.folders.add(path);
+      this.disk.directories.add(path);
       for (const name of this.disk.names.keys())
-        if (folderOf(name) === path && name.endsWith('.tmp')) this.disk.names.delete(name);
+        if (directoryOf(name) === path && name.endsWith('.tmp')) this.disk.names.delete(name);
     });
   }
 
-  list(folder: string): Promise<readonly string[]> {
-    return this.effect(`list ${folder}`, () => {
-      const names = [...this.disk.names.keys()].filter((path) => folderOf(path) === folder);
+  list(directory: string): Promise<readonly string[]> {
+    return this.effect(`list ${directory}`, () => {
+      const names = [...this.disk.names.keys()].filter((path) => directoryOf(path) === directory);
       return names.map((path) => path.slice(path.lastIndexOf('/') + 1)).sort();
     });
   }
@@ -147,14 +147,14 @@ export class SimFiles implements Files {
     );
   }
 
-  readWhole(path: string): Promise<Buffer | undefined> {
+  readFile(path: string): Promise<Buffer | undefined> {
     return this.effect(`readWhole ${path}`, () => {
       const inode = this.disk.names.get(path);
       return inode && Buffer.from(inode.cached);
     });
   }
 
-  async writeWhole(path: string, bytes: Uint8Array): Promise<void> {
+  async writeFileAtomic(path: string, bytes: Uint8Array): Promise<void> {
     const temporary = `${path}.tmp`;
     const inode = newInode();
     await this.effect(`write ${temporary}`, () => {
@@ -169,7 +169,7 @@ export class SimFiles implements Files {
       this.disk.names.delete(temporary);
       this.disk.names.set(path, inode);
     });
-    await this.syncFolder(folderOf(path));
+    await this.syncDirectory(directoryOf(path));
   }
 
   remove(path: string): Promise<void> {
@@ -179,13 +179,13 @@ export class SimFiles implements Files {
     });
   }
 
-  syncFolder(folder: string): Promise<void> {
-    return this.effect(`syncFolder ${folder}`, () => {
+  syncDirectory(directory: string): Promise<void> {
+    return this.effect(`syncFolder ${directory}`, () => {
       const { names, durableNames } = this.disk;
       for (const path of [...durableNames.keys()]) {
-        if (folderOf(path) === folder && !names.has(path)) durableNames.delete(path);
+        if (directoryOf(path) === directory && !names.has(path)) durableNames.delete(path);
       }
-      for (const [path, inode] of names) if (folderOf(path) === folder) durableNames.set(path, inode);
+      for (const [path, inode] of names) if (directoryOf(path) === directory) durableNames.set(path, inode);
     });
   }
 
@@ -286,7 +286,7 @@ function grow(inode: Inode, chunk: Uint8Array): void {
 
 function emptyDisk(): Disk {
   return {
-    folders: new Set(),
+    directories: new Set(),
     names: new Map(),
     durableNames: new Map(),
     capacityBytes: 2 ** 40,
@@ -329,7 +329,7 @@ function survivingTail(cached: Buffer, from: number, random: Random, mode: Crash
   return Buffer.concat([tail, Buffer.alloc(zeros)]);
 }
 
-function folderOf(path: string): string {
+function directoryOf(path: string): string {
   const slash = path.lastIndexOf('/');
   return slash < 0 ? '.' : path.slice(0, slash);
 }

@@ -7,13 +7,13 @@
  */
 
 import type { PlacementClient } from '../../src/cluster/topology.js';
-import { type ActivityParts, ActivityReader } from '../../src/node/admin/activity.js';
-import { nodeView } from '../../src/node/admin/node-services.js';
-import type { ServingView } from '../../src/node/clients/session-deps.js';
+import { type ActivityDeps, ActivityReader } from '../../src/node/admin/activity.js';
+import { createNodeServices } from '../../src/node/admin/node-services.js';
+import type { NodeServices } from '../../src/node/clients/session-deps.js';
 import type { NodeSettings } from '../../src/node/config/settings.js';
 import { type Identity, Node } from '../../src/node/node.js';
 import type { NodeSlot } from '../../src/node/node-slot.js';
-import type { NodeObserver, NodeWorld } from '../../src/node/runtime.js';
+import type { NodeObserver, NodeRuntime } from '../../src/node/runtime.js';
 import type { Log } from '../../src/runtime/env.js';
 import { type Random, seededRandom } from '../../src/runtime/random.js';
 import type { BinlogEntry } from '../../src/storage/binlog/binlog.js';
@@ -68,7 +68,7 @@ export interface MachineParts {
     carry(machine: SimMachine, files: Files, life: ProcessLife): Promise<void>;
   };
   /** A node said that it cannot go on, or its disk operation rejected. */
-  readonly fatal: (machine: SimMachine, why: unknown) => void;
+  readonly fatal: (machine: SimMachine, reason: unknown) => void;
   readonly counted: (what: string) => void;
   /** What a command takes of its leader's event loop, as PM hears; undefined: PM hears nothing of it. */
   readonly commandMs: number | undefined;
@@ -99,7 +99,7 @@ export class SimMachine {
   private readonly seenRuns = new Map<number, number>();
   private workedMs = 0;
   private workedAtMs = 0;
-  private readonly diskDice: Random;
+  private readonly diskRng: Random;
   /** Of the mark, how much is left of a disk that is filling up; undefined: it is not. */
   private leftOfMark: number | undefined;
 
@@ -108,7 +108,7 @@ export class SimMachine {
     readonly number: number,
     private readonly parts: MachineParts,
   ) {
-    this.diskDice = seededRandom(parts.seed, number, 0xd15c);
+    this.diskRng = seededRandom(parts.seed, number, 0xd15c);
     this.image = new DurableImage(() => parts.counted('purge with entries copied forward'));
     this.files = new SimFiles(() => invariant(false, 'disk used before boot'));
     this.engine = new MemoryEngine(undefined, undefined, seededRandom(parts.seed, number, 0x57e9));
@@ -139,8 +139,8 @@ export class SimMachine {
     this.files = this.files.incarnation(schedule);
     this.engine = this.engine.reopen(schedule);
     parts.watch?.boots(this);
-    this.open(life).catch((why) => {
-      if (life.alive) parts.fatal(this, why);
+    this.open(life).catch((reason) => {
+      if (life.alive) parts.fatal(this, reason);
     });
   }
 
@@ -183,7 +183,7 @@ export class SimMachine {
 
   private async open(life: ProcessLife): Promise<void> {
     const { parts } = this;
-    const figures = {
+    const stats = {
       pid: 1000 + this.number,
       wallMs: () => life.wallMs(),
       ports: { plain: 0, cluster: 0 },
@@ -198,7 +198,7 @@ export class SimMachine {
       memoryBytes: () => 0,
       memoryLimits: () => ({ systemBytes: 0, peakBytes: 0, startBytes: 0 }),
       heap: () => ({ allocatedBytes: 0, activeBytes: 0 }),
-      loop: () => ({ turns: 0, busyMs: this.busyMs() }),
+      loop: () => ({ iterations: 0, busyMs: this.busyMs() }),
       machineIdleMs: () => (parts.commandMs === undefined ? 0 : life.monotonicMs()),
       system: 'none',
       cpu: () => ({ user: 0, system: 0 }),
@@ -211,11 +211,11 @@ export class SimMachine {
       this.world(life),
       parts.settings,
       (own) => {
-        const view = nodeView(own, {}, figures, life);
-        if (parts.commandMs !== undefined) this.activity = this.activityOf(life, view, figures);
+        const view = createNodeServices(own, {}, stats, life);
+        if (parts.commandMs !== undefined) this.activity = this.activityOf(life, view, stats);
         return view;
       },
-      figures.pid,
+      stats.pid,
       parts.observer(this),
     );
     if (!life.alive) return;
@@ -223,14 +223,10 @@ export class SimMachine {
     await parts.carried?.carry(this, this.files, life);
   }
 
-  private activityOf(
-    life: ProcessLife,
-    view: ServingView,
-    figures: ActivityParts['figures'],
-  ): ActivityReader {
+  private activityOf(life: ProcessLife, view: NodeServices, stats: ActivityDeps['stats']): ActivityReader {
     const disk = () => ({ diskFreeBytes: 0, diskBytes: 0 });
     return new ActivityReader({
-      ...{ view, figures, disk, node: () => this.node },
+      ...{ view, stats, disk, node: () => this.node },
       monotonicMs: () => life.monotonicMs(),
     });
   }
@@ -251,7 +247,7 @@ export class SimMachine {
     return this.workedMs;
   }
 
-  private world(life: ProcessLife): NodeWorld {
+  private world(life: ProcessLife): NodeRuntime {
     const { parts } = this;
     return {
       env: life,
@@ -263,9 +259,9 @@ export class SimMachine {
         return this.transport;
       },
       placement: (key, identity) => parts.placement(this, life, key, identity),
-      fatal: (why) => {
+      fatal: (reason) => {
         // What a node that stops gives up is no trouble of its.
-        if (life.alive && !(why instanceof DiskFull)) parts.fatal(this, why);
+        if (life.alive && !(reason instanceof DiskFull)) parts.fatal(this, reason);
       },
     };
   }
@@ -292,9 +288,9 @@ export class SimMachine {
 
   private latencyUs(kind: string): number {
     const { operationUsMax, syncUsMax, slowSyncEvery, slowSyncUsMax } = this.parts.disk;
-    if (!kind.includes('sync')) return this.slowed(1 + this.diskDice.below(operationUsMax));
-    const slow = slowSyncEvery > 0 && this.diskDice.below(slowSyncEvery) === 0;
-    return this.slowed(20 + this.diskDice.below(slow ? slowSyncUsMax : syncUsMax));
+    if (!kind.includes('sync')) return this.slowed(1 + this.diskRng.below(operationUsMax));
+    const slow = slowSyncEvery > 0 && this.diskRng.below(slowSyncEvery) === 0;
+    return this.slowed(20 + this.diskRng.below(slow ? slowSyncUsMax : syncUsMax));
   }
 }
 

@@ -54,7 +54,7 @@ export class SimMetadata {
   }
 
   run(compares: readonly StoreCompare[], writes: readonly StoreWrite[]): TxnResult {
-    if (!this.map.holds(compares)) return { kind: 'conflict' };
+    if (!this.map.satisfies(compares)) return { kind: 'conflict' };
     const changes = this.map.plan(writes);
     this.map.apply(changes);
     this.onWrite(bytesOf(writes));
@@ -103,7 +103,7 @@ function bytesOf(writes: readonly StoreWrite[]): number {
 export class SimMetadataStore implements MetadataStore {
   private readonly watches: WatchList;
   private reachable = true;
-  private answersToLose = 0;
+  private repliesToLose = 0;
   private standing: SimCampaign | undefined;
 
   constructor(
@@ -113,7 +113,7 @@ export class SimMetadataStore implements MetadataStore {
     this.watches = new WatchList(env);
   }
 
-  get trouble(): string | undefined {
+  get unavailableReason(): string | undefined {
     return this.reachable ? undefined : 'the metadata store does not answer';
   }
 
@@ -128,8 +128,8 @@ export class SimMetadataStore implements MetadataStore {
   }
 
   /** The next transaction happens, or is refused, and its sender never learns. */
-  loseNextAnswer(): void {
-    this.answersToLose += 1;
+  loseNextReply(): void {
+    this.repliesToLose += 1;
   }
 
   tell(changes: readonly StoreChange[]): void {
@@ -145,8 +145,8 @@ export class SimMetadataStore implements MetadataStore {
   }
 
   txn(compares: readonly StoreCompare[], writes: readonly StoreWrite[]): Promise<TxnResult> {
-    const isLost = this.answersToLose > 0;
-    if (isLost) this.answersToLose -= 1;
+    const isLost = this.repliesToLose > 0;
+    if (isLost) this.repliesToLose -= 1;
     return this.ask(() => {
       const result = this.world.run(compares, writes);
       if (isLost) throw new StoreError('the answer was lost');
@@ -173,10 +173,10 @@ export class SimMetadataStore implements MetadataStore {
   private async ask<T>(run: () => T): Promise<T> {
     await this.delay();
     if (!this.reachable) throw new StoreError('the store is out of reach');
-    const answer = run();
+    const reply = run();
     await this.delay();
     if (!this.reachable) throw new StoreError('the store went out of reach');
-    return answer;
+    return reply;
   }
 
   private delay(): Promise<void> {

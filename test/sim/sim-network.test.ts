@@ -1,14 +1,22 @@
 /** The simulated network keeps what src/rpc/transport/transport.ts promises, whatever is cut, broken or slow. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { isAnswer, type Lane } from '../../src/rpc/transport/transport.js';
+import { isResponseStream, type StreamKind } from '../../src/rpc/transport/transport.js';
 import { silentLog } from '../../src/runtime/env.js';
 import { seededRandom } from '../../src/runtime/random.js';
 import { Scheduler } from './scheduler.js';
 import { ProcessLife } from './sim-env.js';
 import { SimNetwork, type SimTransport } from './sim-network.js';
 
-const LANES: readonly Lane[] = ['control', 'sync', 'ack', 'request', 'reply', 'snapshot', 'snapshotAck'];
+const LANES: readonly StreamKind[] = [
+  'control',
+  'sync',
+  'ack',
+  'request',
+  'reply',
+  'snapshot',
+  'snapshotAck',
+];
 
 class Bench {
   readonly scheduler: Scheduler;
@@ -70,9 +78,9 @@ class Bench {
     }
   }
 
-  private take(nodeId: number, lane: Lane, message: Buffer): void {
+  private take(nodeId: number, lane: StreamKind, message: Buffer): void {
     const key = `${nodeId} ${lane}`;
-    if (nodeId === 1 && isAnswer(lane)) assert.equal(this.seenByA.at(-1), 'up');
+    if (nodeId === 1 && isResponseStream(lane)) assert.equal(this.seenByA.at(-1), 'up');
     const list = this.arrived.get(key) ?? [];
     this.arrived.set(key, list);
     list.push(Number(message.toString()));
@@ -82,15 +90,15 @@ class Bench {
 test('each lane keeps its order and repeats nothing, ups and downs alternate, answers come only while up', async () => {
   for (let seed = 1; seed <= 40; seed++) {
     const bench = new Bench(seed);
-    const dice = seededRandom(seed, 9);
+    const rng = seededRandom(seed, 9);
     for (let step = 0; step < 60; step++) {
       bench.send();
-      const fault = dice.below(12);
+      const fault = rng.below(12);
       if (fault === 0) bench.network.reset(1, 2);
       if (fault === 1) bench.network.cut(1, 2);
       if (fault === 2) bench.network.cut(2, 1);
       if (fault >= 9) bench.network.healAll();
-      await bench.scheduler.runUntil(bench.scheduler.nowUs + dice.below(20_000));
+      await bench.scheduler.runUntil(bench.scheduler.nowUs + rng.below(20_000));
     }
     for (const [lane, numbers] of bench.arrived) {
       assert.deepEqual(

@@ -14,11 +14,11 @@
  */
 import { crc32c } from '@node-rs/crc32';
 import {
-  isAnswer,
-  type Lane,
+  isResponseStream,
   type NodeId,
   type PeerAddress,
   type PeerTransport,
+  type StreamKind,
   type TransportHandlers,
 } from '../../src/rpc/transport/transport.js';
 import type { Random } from '../../src/runtime/random.js';
@@ -26,7 +26,7 @@ import type { Owner, Scheduler } from './scheduler.js';
 import { Connection, LANE_CODES } from './sim-connection.js';
 
 /** What may come in any order, more than once, or not at all. */
-const RAFT_LANES: ReadonlySet<Lane> = new Set(['control', 'sync', 'ack']);
+const RAFT_LANES: ReadonlySet<StreamKind> = new Set(['control', 'sync', 'ack']);
 
 export interface NetworkSettings {
   /** One way; drawn anew for each message. */
@@ -53,7 +53,7 @@ export interface HarshSettings {
 }
 
 export interface NetworkTap {
-  sent(from: NodeId, to: NodeId, lane: Lane, message: Buffer): void;
+  sent(from: NodeId, to: NodeId, lane: StreamKind, message: Buffer): void;
   counted(what: string): void;
   /** Called before the effect: true when the sender died of it. */
   effect(from: Owner): boolean;
@@ -154,7 +154,7 @@ export class SimNetwork {
   }
 
   /** How often, and how much later than others, a message of this lane arrives; undefined: once, in its turn. */
-  strayDelaysUs(lane: Lane): readonly number[] | undefined {
+  strayDelaysUs(lane: StreamKind): readonly number[] | undefined {
     const { harsh } = this.settings;
     if (harsh === undefined || this.isKind || !RAFT_LANES.has(lane)) return undefined;
     const { lostEvery, repeatedEvery, strayEvery, strayUsMax } = harsh;
@@ -197,11 +197,11 @@ export class SimNetwork {
 
   /** The acceptor may be paused, or die before it answers: then the dialer tries again. */
   private accept(dialer: SimTransport, acceptor: SimTransport, attempt: object): void {
-    let answered = false;
+    let replied = false;
     let late = false;
     this.scheduler.after(this.settings.keepaliveUsMax, 'net no answer', dialer.owner, () => {
       late = true;
-      if (!answered) dialer.dialAgain(acceptor.nodeId, attempt);
+      if (!replied) dialer.dialAgain(acceptor.nodeId, attempt);
     });
     this.scheduler.after(1, 'net accept', acceptor.owner, () => {
       if (late || !dialer.owner.alive) return;
@@ -211,7 +211,7 @@ export class SimNetwork {
       acceptor.accepted.set(dialer.nodeId, connection);
       this.scheduler.after(this.delayUs(), 'net up', dialer.owner, () => {
         if (late) return this.break(connection);
-        answered = true;
+        replied = true;
         if (connection.broken) return dialer.dialAgain(acceptor.nodeId, attempt);
         if (!dialer.wants(acceptor.nodeId, attempt)) return this.break(connection);
         connection.up = true;
@@ -245,9 +245,9 @@ export class SimTransport implements PeerTransport {
     readonly owner: Owner,
   ) {}
 
-  send(to: NodeId, lane: Lane, message: Buffer): boolean {
+  send(to: NodeId, lane: StreamKind, message: Buffer): boolean {
     if (!this.owner.alive || this.network.tap.effect(this.owner)) return false;
-    const connection = isAnswer(lane) ? this.accepted.get(to) : this.dialled.get(to);
+    const connection = isResponseStream(lane) ? this.accepted.get(to) : this.dialled.get(to);
     if (connection === undefined || connection.broken) return false;
     this.network.scheduler.trace.fold(LANE_CODES[lane] + message.length * 8);
     this.network.scheduler.trace.fold(crc32c(message));

@@ -16,12 +16,12 @@ import type {
   TransferOrder,
   UserChange,
 } from '../../src/cluster/topology.js';
-import { withChange } from '../../src/cluster/topology-change.js';
+import { applyTopologyChange } from '../../src/cluster/topology-change.js';
 import type { Identity } from '../../src/node/node.js';
 import { Leadership } from '../../src/pm/leadership.js';
 import { Manager, type ManagerOptions } from '../../src/pm/manager.js';
 import type { NodeSession } from '../../src/pm/nodes/registry.js';
-import type { GrowthLimits } from '../../src/pm/slots/auto-split.js';
+import type { AutoSplitLimits } from '../../src/pm/slots/auto-split.js';
 import type { MetadataStore } from '../../src/pm/store.js';
 import { TopologyMessages } from '../../src/pm/topology-messages.js';
 import {
@@ -31,7 +31,7 @@ import {
   type SessionRequest,
   type SessionResponse,
 } from '../../src/rpc/placement/placement-wire.js';
-import { KnownReplicas, ReportedReplicas } from '../../src/rpc/placement/report-delta.js';
+import { ReportDeltaDecoder, ReportDeltaEncoder } from '../../src/rpc/placement/report-delta.js';
 import { decodeTopologyChange } from '../../src/rpc/placement/topology-change-wire.js';
 import { decodeTopology, type NodeAddress } from '../../src/rpc/placement/topology-wire.js';
 import type { Log } from '../../src/runtime/env.js';
@@ -47,7 +47,7 @@ export interface PlacementSettings {
   readonly replicas: number;
   readonly balanceLeaders: boolean;
   /** PM splits and merges slots by itself. */
-  readonly growth?: GrowthLimits | undefined;
+  readonly growth?: AutoSplitLimits | undefined;
   /** The manager lives in the nodes (carried-placement.ts). */
   readonly isCarried?: boolean;
 }
@@ -55,7 +55,7 @@ export interface PlacementSettings {
 const WIRE = placementService()['Session']!;
 const DELAY_US_MAX = 2000;
 const RETRY_MS = 100;
-const ANSWER_TIMEOUT_MS = 1000;
+const REPLY_TIMEOUT_MS = 1000;
 const PM_OWNER = 900;
 const STORE_OWNER = 999_999;
 
@@ -76,7 +76,7 @@ export class SimPlacement {
   private current: PmLife | undefined;
   private lives = 0;
   private readonly clock: MachineClock = { rate: 1, wallOffsetMs: 0, sleeps: [] };
-  private readonly dice: Random;
+  private readonly rng: Random;
 
   constructor(
     readonly scheduler: Scheduler,
@@ -84,7 +84,7 @@ export class SimPlacement {
     private readonly settings: PlacementSettings,
     private readonly log: Log,
   ) {
-    this.dice = seededRandom(seed, 0xde1a);
+    this.rng = seededRandom(seed, 0xde1a);
     const random = seededRandom(seed, 0x57043);
     this.metadata = new SimMetadata(new ProcessLife(scheduler, STORE_OWNER, this.clock, random, log));
   }
@@ -124,14 +124,14 @@ export class SimPlacement {
       bootstrapNodes: this.settings.nodes,
       defaultTable: { slots, replicas, ...(by && { by }) },
       balanceLeaders: this.settings.balanceLeaders,
-      ...(this.settings.growth && { growth: this.settings.growth }),
+      ...(this.settings.growth && { autoSplitLimits: this.settings.growth }),
       ...more,
     });
-    const begin = (): Promise<void> => manager.begin();
+    const initialize = (): Promise<void> => manager.initialize();
     const onChange = (): void => {
-      if (leadership.otherLeader !== undefined) manager.nodeRegistry.endAll('another one leads');
+      if (leadership.otherLeader !== undefined) manager.nodeRegistry.endAllSessions('another one leads');
     };
-    const leadership = new Leadership({ store, env: life, address, begin, onChange });
+    const leadership = new Leadership({ store, env: life, address, initialize, onChange });
     joined.leadership = leadership;
     return { life, address, manager, leadership, disconnect: () => {} };
   }
@@ -160,7 +160,7 @@ export class SimPlacement {
   }
 
   delayUs(): number {
-    return 1 + this.dice.below(DELAY_US_MAX);
+    return 1 + this.rng.below(DELAY_US_MAX);
   }
 }
 
@@ -208,11 +208,11 @@ export class SimPlacementClient implements PlacementClient {
   }
 
   /** PM may die before it answers. */
-  private call<Answer>(ask: (pm: PmLife) => Promise<Answer>): Promise<Answer> {
+  private call<Reply>(ask: (pm: PmLife) => Promise<Reply>): Promise<Reply> {
     const { session } = this;
     if (session === undefined) return Promise.reject(new Error('no session'));
     return new Promise((resolve, reject) => {
-      this.life.after(ANSWER_TIMEOUT_MS, () => reject(new Error('no answer')));
+      this.life.after(REPLY_TIMEOUT_MS, () => reject(new Error('no answer')));
       session.toPm(() => void ask(session.pm).then(resolve, reject));
     });
   }
@@ -231,7 +231,7 @@ export class SimPlacementClient implements PlacementClient {
       const pm = this.placement.offered(this.life);
       if (pm === undefined || this.placement.isCut(this.identity?.nodeId ?? 0, pm))
         return this.tryLater(RETRY_MS);
-      this.life.after(ANSWER_TIMEOUT_MS, () => {
+      this.life.after(REPLY_TIMEOUT_MS, () => {
         if (attempt === this.attempt && this.session === undefined) this.tryLater(RETRY_MS);
       });
       this.register(pm, attempt);
@@ -260,11 +260,11 @@ export class SimPlacementClient implements PlacementClient {
     const session = new Session(this.placement, this.life, pm, identity.nodeId, {
       topology: (topology) => this.took(session, topology),
       transfers: (orders) => session === this.session && this.handlers!.onTransfers(orders),
-      ended: (why) => this.ended(session, why),
+      ended: (reason) => this.ended(session, reason),
     });
     this.session = session;
     // A PM that dies with our first word unread ends no session that it knows of.
-    this.life.after(ANSWER_TIMEOUT_MS, () => {
+    this.life.after(REPLY_TIMEOUT_MS, () => {
       if (!session.up) this.ended(session, 'no answer');
     });
     session.toPm(() => {
@@ -272,8 +272,8 @@ export class SimPlacementClient implements PlacementClient {
         const { otherLeader } = pm.leadership;
         if (otherLeader !== undefined) session.end(`${otherLeader} leads`);
         else pm.manager.openSession(session, identity.clusterId, this.registrationKey);
-      } catch (why) {
-        session.end(String(why));
+      } catch (error) {
+        session.end(String(error));
       }
     });
   }
@@ -286,10 +286,10 @@ export class SimPlacementClient implements PlacementClient {
     this.handlers!.onUp();
   }
 
-  private ended(session: Session, why: string): void {
+  private ended(session: Session, reason: string): void {
     if (this.closed || session !== this.session) return;
     this.session = undefined;
-    if (session.up) this.handlers!.onDown(why);
+    if (session.up) this.handlers!.onDown(reason);
     this.tryLater(RETRY_MS);
   }
 
@@ -308,7 +308,7 @@ export function addressOf(name: string, isCarried: boolean): NodeAddress {
 interface SessionEvents {
   topology(topology: Topology): void;
   transfers(orders: readonly TransferOrder[]): void;
-  ended(why: string): void;
+  ended(reason: string): void;
 }
 
 class Session implements NodeSession {
@@ -320,8 +320,8 @@ class Session implements NodeSession {
   /** The newest topology, as PM has told it and as the node has made it of what it was told. */
   private told: Topology | undefined;
   private heard: Topology | undefined;
-  private readonly toldReplicas = new ReportedReplicas();
-  private readonly heardReplicas = new KnownReplicas();
+  private readonly toldReplicas = new ReportDeltaEncoder();
+  private readonly heardReplicas = new ReportDeltaDecoder();
 
   constructor(
     private readonly placement: SimPlacement,
@@ -345,14 +345,14 @@ class Session implements NodeSession {
 
   report(report: NodeReport, activity: Activity | undefined): void {
     const message: SessionRequest = {
-      report: encodeReport(this.toldReplicas.newsOf(report), activity),
+      report: encodeReport(this.toldReplicas.computeDelta(report), activity),
     };
     const bytes = WIRE.requestSerialize(message);
     this.placement.onMessage(this.nodeId, 'pm', bytes.length);
     this.toPm(() => {
       const { manager } = this.pm;
       const { report: heard } = WIRE.requestDeserialize(bytes) as SessionRequest;
-      manager.report(this.heardReplicas.wholeOf(decodeReport(heard!)));
+      manager.report(this.heardReplicas.applyDelta(decodeReport(heard!)));
       if (heard!.activity) manager.nodeRegistry.noteLoads(this.nodeId, heard!.activity);
     });
   }
@@ -365,13 +365,13 @@ class Session implements NodeSession {
 
   private take({ topology, change, transfers }: SessionResponse): void {
     if (topology) this.heard = decodeTopology(topology);
-    else if (change) this.heard = withChange(this.heard!, decodeTopologyChange(change));
+    else if (change) this.heard = applyTopologyChange(this.heard!, decodeTopologyChange(change));
     if (transfers) this.events.transfers(transfers.orders);
     else this.events.topology(this.heard!);
   }
 
-  end(why: string): void {
-    this.toNode(() => this.events.ended(why));
+  end(reason: string): void {
+    this.toNode(() => this.events.ended(reason));
   }
 
   toPm(run: () => void): void {

@@ -105,7 +105,7 @@ function restricted(scenario: Scenario, options: RunOptions): Scenario {
     ...(misroutes && { slots: 4 }),
     faults: planned.filter(({ number }) => faults?.includes(number) ?? true),
     // Smaller than it is, nothing is owed.
-    ...(commands !== undefined && { commands, answersMin: 0 }),
+    ...(commands !== undefined && { commands, repliesMin: 0 }),
   };
 }
 
@@ -117,34 +117,34 @@ function faultKind({ number, kind }: PlannedFault, { changesMembers, misroutes }
 /** Runs `story` in a world of its own, guarded: whatever goes wrong anywhere comes out as a RunFailure. */
 export async function runWorld(
   options: WorldOptions,
-  story: (world: World) => Promise<number>,
+  scenario: (world: World) => Promise<number>,
 ): Promise<RunResult> {
   const world = new World(options);
   probe(world);
-  const rejected = (why: unknown): void => world.scheduler.fail(why);
+  const rejected = (reason: unknown): void => world.scheduler.fail(reason);
   process.on('unhandledRejection', rejected);
   try {
-    const undecided = await story(world);
+    const undecided = await scenario(world);
     const { scheduler, counters } = world;
     const { eventsRun: events, nowMs: virtualMs, trace } = scheduler;
-    const { answered, faults } = world;
+    const { replied, faults } = world;
     return {
       traceHash: trace.hash,
       events,
       virtualMs,
       counters,
       undecided,
-      answered,
-      faults: faults.story,
+      answered: replied,
+      faults: faults.scenario,
     };
-  } catch (why) {
-    const error = why instanceof Error ? why : new Error(String(why));
+  } catch (cause) {
+    const error = cause instanceof Error ? cause : new Error(String(cause));
     const report = [
       `at ${world.scheduler.nowMs} ms`,
       world.describe(),
       ...world.scheduler.trace.lastEvents(),
     ].join('\n');
-    throw new RunFailure(error.message, report, world.faults.story, error);
+    throw new RunFailure(error.message, report, world.faults.scenario, error);
   } finally {
     probe(undefined);
     process.off('unhandledRejection', rejected);
@@ -177,7 +177,7 @@ async function randomRun(world: World, options: RunOptions): Promise<number> {
   scenario.clients.forEach((settings, i) => {
     if (options.clients?.includes(i + 1) === false) return;
     const machine = 1 + (i % scenario.machines);
-    world.clients.push(new SimClient(i + 1, machine, world, world.dice(100 + i), settings, next));
+    world.clients.push(new SimClient(i + 1, machine, world, world.rng(100 + i), settings, next));
   });
   const quick = newAsyncWorkload(world);
   scenario.asyncTable?.clients.forEach((settings, i) => {
@@ -187,15 +187,15 @@ async function randomRun(world: World, options: RunOptions): Promise<number> {
       return bornUs + atUs > scheduler.nowUs ? { againAtUs: bornUs + atUs } : quick.next();
     };
     const [number, machine] = [501 + i, 1 + ((i + 1) % scenario.machines)];
-    world.clients.push(new SimClient(number, machine, world, world.dice(number), settings, ask));
+    world.clients.push(new SimClient(number, machine, world, world.rng(number), settings, ask));
   });
   const queues = newQueues(world, () => commandsMax === undefined);
   const units = startUnits(world, bornUs, () => commandsMax === undefined);
   for (const client of world.clients) client.start();
-  world.carried?.operate(world.dice(11), () => commandsMax !== undefined);
+  world.carried?.operate(world.rng(11), () => commandsMax !== undefined);
   world.faults.start(scenario.faults);
   await scheduler.runUntil(bornUs + scenario.lifeUs);
-  commandsMax = workload.made + EXTRA_COMMANDS * Math.max(0, scenario.answersMin - world.answered);
+  commandsMax = workload.made + EXTRA_COMMANDS * Math.max(0, scenario.repliesMin - world.replied);
   await healed(world);
   const waiters = world.clients.filter((client) => client.isBlocked);
   await world.wait('blocked clients to get their replies', BLOCKED_MS_MAX, () =>
@@ -215,12 +215,12 @@ async function randomRun(world: World, options: RunOptions): Promise<number> {
 
 /** In some worlds; not where somebody flushes. */
 function isCounted(world: World): boolean {
-  return !world.scenario.workload.flushes && world.dice(9).below(3) === 0;
+  return !world.scenario.workload.flushes && world.rng(9).below(3) === 0;
 }
 
 function newAsyncWorkload(world: World): AsyncWorkload {
   const settings = world.scenario.asyncTable ?? { slots: 0, replicas: 1, keys: 1, flushes: false };
-  return new AsyncWorkload(settings, world.dice(6), (words, fate) =>
+  return new AsyncWorkload(settings, world.rng(6), (words, fate) =>
     world.oracles.cutWrites.settled(words, fate),
   );
 }
@@ -229,14 +229,14 @@ function newAsyncWorkload(world: World): AsyncWorkload {
 function newQueues(world: World, goesOn: () => boolean): QueueWorkload | undefined {
   const { queues, workload, machines } = world.scenario;
   if (queues === undefined || workload.flushes) return undefined;
-  const words = new QueueWorkload(queues, world.dice(7));
+  const words = new QueueWorkload(queues, world.rng(7));
   const clients = queues.pushers + queues.waiters;
   for (let at = 0; at < clients; at++) {
     const ask = at < queues.pushers ? () => words.push() : () => words.pop();
     const settings = at < queues.pushers ? PUSHER : ONE_BY_ONE;
     const [number, machine] = [701 + at, 1 + (at % machines)];
     const next = (): Next => (goesOn() ? ask() : undefined);
-    world.clients.push(new SimClient(number, machine, world, world.dice(number), settings, next));
+    world.clients.push(new SimClient(number, machine, world, world.rng(number), settings, next));
   }
   return words;
 }
@@ -253,11 +253,11 @@ async function nobodyWaitsInVain(world: World, queues: QueueWorkload): Promise<v
     };
     // Again where it was refused, because the slot has too much to do.
     const next = (): Next => (isServed ? undefined : queues.waitLong(WAITED_S, given));
-    return new SimClient(770 + at, 1 + (at % machines), world, world.dice(770 + at), ONE_BY_ONE, next);
+    return new SimClient(770 + at, 1 + (at % machines), world, world.rng(770 + at), ONE_BY_ONE, next);
   });
   for (const client of waiters) client.start();
   const push = (): Next => (heard < WAITERS ? queues.push('queue') : undefined);
-  const pusher = new SimClient(780, 1, world, world.dice(780), ONE_BY_ONE, push);
+  const pusher = new SimClient(780, 1, world, world.rng(780), ONE_BY_ONE, push);
   pusher.start();
   await world.wait('each waiting client to get a word', (WAITED_S * 1000) / 2, () => heard === WAITERS);
 }
@@ -270,7 +270,7 @@ async function nothingIsLeft(world: World, queues: QueueWorkload): Promise<void>
       isEmpty = true;
     };
     const next = (): Next => (isEmpty ? undefined : queues.drain(kind, ended));
-    const client = new SimClient(790, 1, world, world.dice(790), ONE_BY_ONE, next);
+    const client = new SimClient(790, 1, world, world.rng(790), ONE_BY_ONE, next);
     client.start();
     await world.wait(`each ${kind} to be emptied`, HEAL_MS_MAX, () => client.ended);
   }
@@ -289,14 +289,14 @@ async function asyncGoesOn(world: World, quick: AsyncWorkload): Promise<void> {
     };
     const next = (): Command | undefined => (written ? undefined : quick.set(keyOfSlot(table, slot), done));
     const settings = { ...ONE_BY_ONE, table: ASYNC_TABLE };
-    const client = new SimClient(950 + slot, 1, world, world.dice(950 + slot), settings, next);
+    const client = new SimClient(950 + slot, 1, world, world.rng(950 + slot), settings, next);
     client.start();
     await world.wait(`a write to async slot ${slot}`, HEAL_MS_MAX, () => client.ended && written);
   }
 }
 
 function mayAsk(world: World, workload: Workload, commandsMax: number): boolean {
-  return world.answered < world.scenario.answersMin && workload.made < commandsMax;
+  return world.replied < world.scenario.repliesMin && workload.made < commandsMax;
 }
 
 export function newWorkload(world: World, { workload, wallOffsetMsMax }: Scenario): Workload {
@@ -310,7 +310,7 @@ export function newWorkload(world: World, { workload, wallOffsetMsMax }: Scenari
         world.scheduler.after(earliestMs * 1000, 'may expire', undefined, run);
       },
     },
-    world.dice(5),
+    world.rng(5),
   );
 }
 
@@ -330,7 +330,7 @@ async function goesOn(world: World, workload: Workload): Promise<void> {
         },
       };
     };
-    const client = new SimClient(910 + slot, 1, world, world.dice(910 + slot), ONE_BY_ONE, next);
+    const client = new SimClient(910 + slot, 1, world, world.rng(910 + slot), ONE_BY_ONE, next);
     client.start();
     await world.wait(`a write to slot ${slot}`, HEAL_MS_MAX, () => client.ended && written);
   }
@@ -404,7 +404,7 @@ async function readEverything(
   machine?: number,
 ): Promise<ReadonlySet<string>> {
   const found = new Set<string>();
-  const dice = world.dice(purpose);
+  const rng = world.rng(purpose);
   const waiting = new Set(world.history.keys.keys());
   const attempts = new Map<string, number>();
   const queue = [...waiting];
@@ -433,8 +433,8 @@ async function readEverything(
   let client: SimClient | undefined;
   await world.wait('every key to be read', HEAL_MS_MAX, () => {
     if (queue.length > 0 && (client === undefined || client.ended)) {
-      const through = machine ?? 1 + dice.below(world.machines.length);
-      client = new SimClient(purpose + 1000 * (machine ?? 0), through, world, dice, FINAL_CLIENT, next);
+      const through = machine ?? 1 + rng.below(world.machines.length);
+      client = new SimClient(purpose + 1000 * (machine ?? 0), through, world, rng, FINAL_CLIENT, next);
       client.start();
     }
     return waiting.size === 0;

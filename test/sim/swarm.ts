@@ -5,7 +5,7 @@
  * minute with slow pulses, and a short one of some seconds with fast ones, for every day.
  */
 import type { NodeSettings } from '../../src/node/config/settings.js';
-import type { GrowthLimits } from '../../src/pm/slots/auto-split.js';
+import type { AutoSplitLimits } from '../../src/pm/slots/auto-split.js';
 import { DEFAULT_CONNECTION_LIMITS } from '../../src/resp/limits.js';
 import { type Random, seededRandom } from '../../src/runtime/random.js';
 import type { CheckpointSettings } from '../../src/slot/checkpoint/checkpointer.js';
@@ -38,7 +38,7 @@ export interface Scenario {
   readonly replicas: number;
   readonly balanceLeaders: boolean;
   /** PM splits and merges by itself, and hears how busy nodes are: what a command takes of its leader. */
-  readonly growth?: GrowthLimits & { readonly commandMs: number };
+  readonly growth?: AutoSplitLimits & { readonly commandMs: number };
   readonly node: NodeSettings;
   readonly network: NetworkSettings;
   readonly disk: DiskSettings;
@@ -57,7 +57,7 @@ export interface Scenario {
   /** Commands made in the bursts, at most. */
   readonly commands: number;
   /** Clients go on after the healing until so many were answered. */
-  readonly answersMin: number;
+  readonly repliesMin: number;
   /** Clocks are off by up to so much, either way. */
   readonly wallOffsetMsMax: number;
   /** Clocks run faster or slower by up to this share. */
@@ -68,7 +68,7 @@ export interface Scenario {
 
 interface FormSettings {
   readonly lifeUs: number;
-  readonly answersMin: number;
+  readonly repliesMin: number;
   readonly faultsMin: number;
   readonly losingShareMin: number;
   readonly commands: readonly number[];
@@ -85,7 +85,7 @@ interface FormSettings {
 const FORMS: Readonly<Record<Form, FormSettings>> = {
   long: {
     lifeUs: 60_000_000,
-    answersMin: 300,
+    repliesMin: 300,
     faultsMin: 5,
     losingShareMin: 0.5,
     commands: [400, 600, 1000],
@@ -100,7 +100,7 @@ const FORMS: Readonly<Record<Form, FormSettings>> = {
   },
   short: {
     lifeUs: 8_000_000,
-    answersMin: 60,
+    repliesMin: 60,
     faultsMin: 0,
     losingShareMin: 0.1,
     commands: [100, 200, 300],
@@ -170,7 +170,7 @@ export function scenarioOf(seed: number, form: Form = 'long'): Scenario {
       { machines, bursts, lifeUs },
     ),
     commands: activity.commands,
-    answersMin: settings.answersMin,
+    repliesMin: settings.repliesMin,
     wallOffsetMsMax: jumps ? 5000 : 20,
     driftMax: pick(random, [0, 0.001, 0.02]),
     clocksStandStill,
@@ -369,7 +369,7 @@ function nodeSettings(
       outgoingMax: pick(random, [1, 2]),
       incomingMax: pick(random, [1, 2]),
     },
-    connection: { ...DEFAULT_CONNECTION_LIMITS, requestsPerTurnMax: pick(random, [1, 256]) },
+    connection: { ...DEFAULT_CONNECTION_LIMITS, requestsPerIterationMax: pick(random, [1, 256]) },
   };
 }
 
@@ -393,15 +393,15 @@ export function pick<T>(random: Random, choices: readonly T[]): T {
 
 /** What a seed, and a batch of them, must have met to prove anything. */
 export interface Floors {
-  readonly answers: number;
+  readonly replies: number;
   readonly faults: number;
   /** Of the seeds, how many lost unsynced data in a crash. */
   readonly losingShare: number;
 }
 
 export function floorsOf(form: Form): Floors {
-  const { answersMin: answers, faultsMin: faults, losingShareMin: losingShare } = FORMS[form];
-  return { answers, faults, losingShare };
+  const { repliesMin: replies, faultsMin: faults, losingShareMin: losingShare } = FORMS[form];
+  return { replies, faults, losingShare };
 }
 
 function checkpointSettings(random: Random): CheckpointSettings {
@@ -411,6 +411,6 @@ function checkpointSettings(random: Random): CheckpointSettings {
     ...{ checkpointIntervalMs, checkpointBytesMax, slotDirtyBytesMax: checkpointBytesMax },
     dirtyBytesTarget: pick(random, [4 * KIB, 1024 * KIB]),
     dirtyBytesMax: pick(random, [16 * KIB, 4096 * KIB]),
-    clearingRestMs: 0,
+    gcPauseMs: 0,
   };
 }

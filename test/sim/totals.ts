@@ -17,7 +17,7 @@ export class Totals {
   private events = 0;
   private virtualMs = 0;
   private undecided = 0;
-  private answered = 0;
+  private replied = 0;
   private faults = 0;
   private losing = 0;
   private readonly thin: string[] = [];
@@ -30,15 +30,15 @@ export class Totals {
       this.failures++;
       return;
     }
-    const { events, virtualMs, undecided, answered, faults, counters } = report.result;
+    const { events, virtualMs, undecided, answered: replied, faults, counters } = report.result;
     this.events += events;
     this.virtualMs += virtualMs;
     this.undecided += undecided;
-    this.answered += answered;
+    this.replied += replied;
     this.faults += faults.length;
     if (counters.has('unsynced data lost')) this.losing++;
-    if (answered < this.floors.answers)
-      this.thin.push(`seed ${report.seed}: only ${answered} commands answered`);
+    if (replied < this.floors.replies)
+      this.thin.push(`seed ${report.seed}: only ${replied} commands answered`);
     if (faults.length < this.floors.faults)
       this.thin.push(`seed ${report.seed}: only ${faults.length} faults struck`);
     for (const [what, times] of counters) this.counters.set(what, (this.counters.get(what) ?? 0) + times);
@@ -58,14 +58,14 @@ export class Totals {
 
   /** `cpuSeconds` of the whole process, its workers included; each seed ran twice. */
   lines(wallSeconds: number, cpuSeconds: number): readonly string[] {
-    const { seeds, failures, events, undecided, answered, faults, losing } = this;
+    const { seeds, failures, events, undecided, replied, faults, losing } = this;
     const ran = Math.max(1, seeds - failures);
     const perSecond = Math.round((2 * events) / Math.max(cpuSeconds, 1e-9));
     return [
       `${seeds} seeds in ${wallSeconds.toFixed(1)} s, ${failures} failed`,
       `  ${(this.virtualMs / 3_600_000).toFixed(2)} virtual hours, ${events} events, ${perSecond} events a CPU second, ` +
         `${(cpuSeconds / (2 * Math.max(1, seeds))).toFixed(3)} CPU s a run, Node ${process.version}`,
-      `  a seed: ${Math.round(answered / ran)} commands answered, ${(faults / ran).toFixed(1)} faults; ` +
+      `  a seed: ${Math.round(replied / ran)} commands answered, ${(faults / ran).toFixed(1)} faults; ` +
         `${Math.round((100 * losing) / ran)}% lost unsynced data in a crash; ${undecided} keys undecided`,
     ];
   }

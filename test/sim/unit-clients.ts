@@ -12,18 +12,18 @@ export function startUnits(world: World, bornUs: number, goesOn: () => boolean):
   const { scenario, scheduler, history } = world;
   const { units, bursts, lifeUs, machines, workload } = scenario;
   const settings = units ?? { clients: 0, accounts: 2, lists: 1, pauseUsMax: 1 };
-  const words = new UnitWorkload(settings, world.dice(8), () => history.next(), !workload.flushes);
+  const words = new UnitWorkload(settings, world.rng(8), () => history.next(), !workload.flushes);
   for (let at = 0; at < settings.clients; at++) {
-    const dice = world.dice(801 + at);
+    const rng = world.rng(801 + at);
     const ask = words.newClient();
     const next = (session: string): Next => {
       if (!goesOn()) return undefined;
       const chanceUs = bornUs + (nextChanceUs(bursts, scheduler.nowUs - bornUs, 0) ?? lifeUs);
       if (chanceUs > scheduler.nowUs) return { againAtUs: chanceUs };
-      return ask(session) ?? { againAtUs: scheduler.nowUs + dice.below(settings.pauseUsMax) };
+      return ask(session) ?? { againAtUs: scheduler.nowUs + rng.below(settings.pauseUsMax) };
     };
     world.clients.push(
-      new SimClient(801 + at, 1 + (at % machines), world, dice, { ...CLIENT, readsHere: at === 1 }, next),
+      new SimClient(801 + at, 1 + (at % machines), world, rng, { ...CLIENT, readsHere: at === 1 }, next),
     );
   }
   return words;
@@ -38,7 +38,7 @@ export async function judgeUnits(world: World, units: UnitWorkload): Promise<voi
   };
   const next = inSequence(() => (isRead ? [] : units.readAll(read)));
   const settings = { pipeline: 1, thinkUsMax: 1000 };
-  const client = new SimClient(899, 1, world, world.dice(899), settings, next);
+  const client = new SimClient(899, 1, world, world.rng(899), settings, next);
   client.start();
   await world.wait('all that units did to be read', READ_MS_MAX, () => client.ended && isRead);
   units.judge();

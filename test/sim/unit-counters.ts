@@ -17,7 +17,7 @@ const TOTAL = '{total}';
 interface Count {
   /** Asked for, and not refused. */
   asked: number;
-  answered: number;
+  replied: number;
 }
 
 /** A command, and what its answer must keep to. */
@@ -74,7 +74,7 @@ export class UnitCounters {
   }
 
   /** Of a command that was asked for: it was not done. */
-  refused({ line: [command, key] }: Look): void {
+  rejected({ line: [command, key] }: Look): void {
     if (command === 'INCR') this.countOf(key!).asked--;
   }
 
@@ -83,26 +83,26 @@ export class UnitCounters {
   }
 
   private countOf(key: string): Count {
-    const known = this.counts.get(key) ?? { asked: 0, answered: 0 };
+    const known = this.counts.get(key) ?? { asked: 0, replied: 0 };
     this.counts.set(key, known);
     return known;
   }
 
   private count(key: string): Look {
     const count = this.countOf(key);
-    const before = count.answered;
+    const before = count.replied;
     count.asked++;
     return {
       line: ['INCR', key],
       check: ([found]) => {
-        count.answered++;
+        count.replied++;
         this.within(key, found!, before + 1, count.asked);
       },
     };
   }
 
   private look(keys: readonly string[]): Look {
-    const before = keys.map((key) => this.countOf(key).answered);
+    const before = keys.map((key) => this.countOf(key).replied);
     return {
       line: ['MGET', ...keys],
       check: (found) =>

@@ -89,29 +89,29 @@ export class UnitWorkload {
 
   private some(): Command[] {
     if (this.random.below(3) === 0) return this.countOrLook();
-    const dice = this.random.below(20);
-    if (dice < 5) return this.transfer();
-    if (dice < 7) return this.exec(...this.lookAtAccounts());
-    if (dice < 11) return this.appendAndRead();
-    if (dice < 12) return this.readAndAppendAlone();
-    if (dice < 14) return this.prolong();
-    if (dice < 16) return this.rename();
-    if (dice < 17) return this.exec(...this.lookAtRing());
-    if (dice < 18) return this.addToSets();
-    if (dice < 19) return [{ argv: ['SUNIONSTORE', SETS[2]!, SETS[0]!, SETS[1]!], settle: () => {} }];
+    const rng = this.random.below(20);
+    if (rng < 5) return this.transfer();
+    if (rng < 7) return this.exec(...this.lookAtAccounts());
+    if (rng < 11) return this.appendAndRead();
+    if (rng < 12) return this.readAndAppendAlone();
+    if (rng < 14) return this.prolong();
+    if (rng < 16) return this.rename();
+    if (rng < 17) return this.exec(...this.lookAtRing());
+    if (rng < 18) return this.addToSets();
+    if (rng < 19) return [{ argv: ['SUNIONSTORE', SETS[2]!, SETS[0]!, SETS[1]!], settle: () => {} }];
     return this.exec(...this.lookAtSets());
   }
 
   private countOrLook(): Command[] {
     const { counters } = this;
-    const dice = this.random.below(12);
-    if (dice < 4) return this.together(counters.countTogether());
-    if (dice > 10) return [{ argv: counters.copied(), mayAnswer: 'ERR no such key', settle: () => {} }];
-    if (dice < 5) return this.together([counters.lookAtAll()]);
-    if (dice < 6) return [this.plainly(counters.countAlone())];
+    const rng = this.random.below(12);
+    if (rng < 4) return this.together(counters.countTogether());
+    if (rng > 10) return [{ argv: counters.copied(), mayReply: 'ERR no such key', settle: () => {} }];
+    if (rng < 5) return this.together([counters.lookAtAll()]);
+    if (rng < 6) return [this.plainly(counters.countAlone())];
     // It looks at whole slots, and the write behind it has to wait.
-    if (dice < 7) return [{ argv: ['DBSIZE'], settle: () => {} }, this.plainly(counters.countAlone())];
-    return [this.plainly(dice < 10 ? counters.lookAtPair() : counters.lookAtOne())];
+    if (rng < 7) return [{ argv: ['DBSIZE'], settle: () => {} }, this.plainly(counters.countAlone())];
+    return [this.plainly(rng < 10 ? counters.lookAtPair() : counters.lookAtOne())];
   }
 
   private together(looks: readonly Look[]): Command[] {
@@ -123,7 +123,7 @@ export class UnitWorkload {
         });
       },
       () => {
-        for (const look of looks) this.counters.refused(look);
+        for (const look of looks) this.counters.rejected(look);
       },
     );
   }
@@ -131,7 +131,7 @@ export class UnitWorkload {
   private plainly(look: Look): Command {
     const settle = (fate: Fate, reply: Reply | undefined): void => {
       if (fate === 'done') look.check(numbersOf(reply!));
-      if (fate === 'refused') this.counters.refused(look);
+      if (fate === 'refused') this.counters.rejected(look);
     };
     return { argv: look.line, settle };
   }
@@ -265,7 +265,7 @@ export class UnitWorkload {
     return [
       {
         argv: ['RENAME', this.ringKey(from), this.ringKey(to)],
-        mayAnswer: 'ERR no such key',
+        mayReply: 'ERR no such key',
         settle: () => {},
       },
     ];
@@ -314,10 +314,10 @@ export class UnitWorkload {
   private exec(
     lines: readonly Line[],
     done: (replies: readonly Reply[]) => void = () => {},
-    refused: () => void = () => {},
+    rejected: () => void = () => {},
   ): Command[] {
     const settle = (fate: Fate, reply: Reply | undefined): void => {
-      if (fate === 'refused') return refused();
+      if (fate === 'refused') return rejected();
       if (fate === 'unknown') return;
       if (reply?.kind !== 'array') throw new Error(`EXEC answered ${JSON.stringify(reply)}`);
       this.done++;

@@ -17,9 +17,9 @@ async function reportOf({ seed, options, twice }: Job): Promise<Report> {
         throw new Error(`two runs differ: ${result.traceHash}, ${again.traceHash}`);
     }
     return { seed, kind: 'ran', result };
-  } catch (why) {
-    const { message, stack } = why as Error;
-    const [report, faults] = why instanceof RunFailure ? [why.report, why.faults] : [stack ?? '', []];
+  } catch (error) {
+    const { message, stack } = error as Error;
+    const [report, faults] = error instanceof RunFailure ? [error.report, error.faults] : [stack ?? '', []];
     return { seed, kind: 'failed', message, report, faults };
   }
 }

@@ -25,7 +25,7 @@ export interface WorkloadSettings {
 export interface Command {
   readonly argv: readonly string[];
   /** An error that begins so is an answer like others. */
-  readonly mayAnswer?: string;
+  readonly mayReply?: string;
   /** Throws when the reply could not be, whatever the state. */
   settle(fate: Fate, reply: Reply | undefined): void;
 }
@@ -125,7 +125,7 @@ export class Workload {
   /** Some are refused, since there is no such key yet, or one already. */
   private sketch(): Command {
     const word = `w${this.random.below(50)}`;
-    const [mayAnswer, ...argv] = this.pick([
+    const [mayReply, ...argv] = this.pick([
       ['Not found', 'CF.DEL', 'cuckoo', word],
       ['Maximum expansions', 'CF.ADD', 'cuckoo', word],
       ['CMS: key', 'CMS.INITBYDIM', 'sketch', '100', '4'],
@@ -135,7 +135,7 @@ export class Workload {
       ['ERR T-Digest: key', 'TDIGEST.CREATE', 'digest'],
       ['ERR T-Digest: key', 'TDIGEST.ADD', 'digest', `${this.random.below(1000)}`],
     ] as const)!;
-    return { argv, mayAnswer, settle: () => {} };
+    return { argv, mayReply, settle: () => {} };
   }
 
   private field(): string {

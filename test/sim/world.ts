@@ -8,14 +8,14 @@
 import { userTables } from '../../src/cluster/manager-table.js';
 import type { NodeSlot } from '../../src/node/node-slot.js';
 import type { NodeObserver } from '../../src/node/runtime.js';
-import { desiredOf } from '../../src/node/topology/members.js';
+import { desiredMemberIds } from '../../src/node/topology/members.js';
 import { isAsDesired } from '../../src/node/topology/membership-plan.js';
 import { isJoint } from '../../src/raft/membership.js';
 import type { Message } from '../../src/raft/message.js';
-import { createCodec } from '../../src/rpc/codec/raft-codec.js';
+import { createRaftCodec } from '../../src/rpc/codec/raft-codec.js';
 import type { Log } from '../../src/runtime/env.js';
 import { type Random, seededRandom } from '../../src/runtime/random.js';
-import type { Group } from '../../src/slot/model/request-body.js';
+import type { RequestBody } from '../../src/slot/model/request-body.js';
 import type { BinlogEntry } from '../../src/storage/binlog/binlog.js';
 import { decodeEntries, encodeEntries } from '../../src/storage/binlog/record.js';
 import { invariant } from '../../src/util/assert.js';
@@ -63,7 +63,7 @@ export class World {
   /** How often what happened: a run that covers nothing proves nothing. */
   readonly counters = new Map<string, number>();
   private readonly seed: number;
-  private readonly endDice: Random;
+  private readonly endRng: Random;
   private readonly connections = new Map<SimMachine, Set<ClientConnection>>();
   private connectionIds = 0;
   /** `group/term` of candidacies that a leader asked for. */
@@ -75,13 +75,13 @@ export class World {
     const { seed, scenario } = options;
     this.seed = seed;
     this.scenario = scenario;
-    this.scheduler = options.turnEach ? new Scheduler(this.dice(1), undefined) : new Scheduler(this.dice(1));
-    this.endDice = this.dice(2);
-    const codec = createCodec({ encodeEntries, decodeEntries });
+    this.scheduler = options.turnEach ? new Scheduler(this.rng(1), undefined) : new Scheduler(this.rng(1));
+    this.endRng = this.rng(2);
+    const codec = createRaftCodec({ encodeEntries, decodeEntries });
     this.oracles = new Oracles({
       codec,
       tell: {
-        fail: (why) => this.scheduler.fail(new Error(why)),
+        fail: (reason) => this.scheduler.fail(new Error(reason)),
         counted: (what, times) => this.counted(what, times),
       },
       settings: scenario.node.slot,
@@ -98,7 +98,7 @@ export class World {
       said: (groupId, message) => this.said(groupId, message),
     });
     this.scheduler.afterEvent = (owner) => this.look(owner);
-    this.network = new SimNetwork(this.scheduler, this.dice(3), scenario.network, {
+    this.network = new SimNetwork(this.scheduler, this.rng(3), scenario.network, {
       sent: (_from, _to, lane, message) => this.oracles.sent(lane, message),
       counted: (what) => this.counted(what),
       effect: (owner) => this.machines[Math.floor(owner.ownerId / 1000) - 1]!.effect('network send'),
@@ -117,7 +117,7 @@ export class World {
   }
 
   /** Seeded dice for one purpose. */
-  dice(purpose: number): Random {
+  rng(purpose: number): Random {
     return seededRandom(this.seed, 0x5eed, purpose);
   }
 
@@ -126,7 +126,7 @@ export class World {
   }
 
   /** Commands of clients that were done and answered. */
-  get answered(): number {
+  get replied(): number {
     return this.counters.get('commands done') ?? 0;
   }
 
@@ -142,7 +142,7 @@ export class World {
     await this.wait('a manager', startMsMax, () => this.placement.pm !== undefined);
     const { slots, replicas } = asyncTable;
     const desired = { name: ASYNC_TABLE, slots, replicas, mode: 'async' } as const;
-    this.placement.pm!.manager.createTable(desired).catch((why) => this.scheduler.fail(why));
+    this.placement.pm!.manager.createTable(desired).catch((reason) => this.scheduler.fail(reason));
     await this.wait('the async table', startMsMax, () => this.tables() === 2 && this.allLed());
   }
 
@@ -176,7 +176,7 @@ export class World {
     if ((machine.node?.snapshots.active ?? 0) > 0) this.met('snapshot crossed by a crash');
     for (const slot of machine.node?.replicas.all ?? [])
       if (isJoint(slot.status.configuration)) this.met('joint crossed by a crash');
-    machine.end(mode, this.endDice);
+    machine.end(mode, this.endRng);
     for (const connection of this.connections.get(machine) ?? []) connection.serverDied();
     this.connections.delete(machine);
   }
@@ -193,7 +193,7 @@ export class World {
     const connection = new ClientConnection(
       {
         scheduler: this.scheduler,
-        random: this.endDice,
+        random: this.endRng,
         life,
         connectionId: ++this.connectionIds,
         limits: settings.connection,
@@ -226,11 +226,11 @@ export class World {
   }
 
   /** The replicas that there are, and their leader says that there are, are those that are wished. */
-  allAsWished(): boolean {
+  allAsDesired(): boolean {
     const groups = this.placement.topology?.tables.flatMap((table) => table.groups) ?? [];
     return groups.every((group) => {
       const replicas = this.replicasOf(group.groupId);
-      const desired = desiredOf(group);
+      const desired = desiredMemberIds(group);
       const leader = replicas.find((slot) => slot.isLeader);
       return (
         replicas.length === desired.length &&
@@ -243,12 +243,12 @@ export class World {
 
   /** Wished members only, one leader each, and every replica has applied all that any has. */
   allEqual(): boolean {
-    if (!this.allLed() || !this.allAsWished()) return false;
+    if (!this.allLed() || !this.allAsDesired()) return false;
     if (this.machines.some(({ node }) => node!.snapshots.active > 0)) return false;
     return this.groupIds().every((groupId) => {
       const statuses = this.replicasOf(groupId).map((slot) => ({
         ...slot.status,
-        applied: slot.appliedTo.index,
+        applied: slot.appliedPosition.index,
       }));
       const first = statuses[0]!;
       const leaders = statuses.filter(({ role }) => role === 'leader').length;
@@ -264,7 +264,7 @@ export class World {
         life === undefined ? 'down' : node === undefined ? 'opening' : `up, epoch ${node.topology().epoch}`;
       const slots = [...(node?.replicas.all ?? [])].map((slot) => {
         const { role, term, leader, lastIndex, commitIndex } = slot.status;
-        const { index } = slot.appliedTo;
+        const { index } = slot.appliedPosition;
         const place = `group ${slot.descriptor.groupId}, member ${slot.descriptor.memberId}`;
         const members = JSON.stringify(slot.status.configuration);
         return `  ${place}: ${role}, term ${term}, leader ${leader}, last ${lastIndex}, commit ${commitIndex}, applied ${index}, ${members}`;
@@ -273,7 +273,7 @@ export class World {
     });
     const groups = this.placement.topology?.tables.flatMap((table) => table.groups) ?? [];
     const desiredSets = groups.map(
-      (group) => `group ${group.groupId} shall be ${desiredOf(group).join(' ')}`,
+      (group) => `group ${group.groupId} shall be ${desiredMemberIds(group).join(' ')}`,
     );
     return [...lines, ...desiredSets].join('\n');
   }
@@ -292,10 +292,10 @@ export class World {
   }
 
   readAtOnce(slot: NodeSlot): void {
-    this.oracles.reads.answeredAtOnce(slot);
+    this.oracles.reads.repliedAtOnce(slot);
   }
 
-  readRan(slot: NodeSlot, group: Group): void {
+  readRan(slot: NodeSlot, group: RequestBody): void {
     this.oracles.keyRanges.read(slot.descriptor.groupId, slot.state.range, group);
   }
 
@@ -364,7 +364,7 @@ export class World {
       ...(this.carried && { carried: this.carried }),
       commandMs: this.scenario.growth?.commandMs,
       counted: (what) => this.counted(what),
-      fatal: (machine, why) => this.scheduler.fail(fatalOf(machine, why)),
+      fatal: (machine, reason) => this.scheduler.fail(fatalOf(machine, reason)),
       beforeEffect: (machine, kind) =>
         this.options.effect?.(machine, kind) ?? this.faults.beforeEffect(machine, kind),
     });
@@ -387,7 +387,7 @@ export class World {
       if (path !== undefined) this.met(path);
       if (message === 'slots changed') this.counted(`slots ${(fields as { kind: string }).kind}`);
       // A member that was away while its slot took in another one: it gets a snapshot.
-      const isBehind = String((fields as { damaged?: string } | undefined)?.damaged).startsWith(
+      const isBehind = String((fields as { corrupt?: string } | undefined)?.corrupt).startsWith(
         'it takes in',
       );
       if (isBehind) this.counted('member behind a merge');
@@ -432,9 +432,9 @@ function same(a: Position, b: Position): boolean {
   return a.term === b.term && a.lastIndex === b.lastIndex && a.commitIndex === b.commitIndex;
 }
 
-function fatalOf(machine: SimMachine, why: unknown): Error {
+function fatalOf(machine: SimMachine, reason: unknown): Error {
   invariant(machine.number > 0, 'machines count from one');
-  const error = why instanceof Error ? why : new Error(String(why));
+  const error = reason instanceof Error ? reason : new Error(String(reason));
   error.message = `node-${machine.number} stopped: ${error.message}`;
   return error;
 }

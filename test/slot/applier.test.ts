@@ -1,7 +1,7 @@
 /** The order in which entries are applied, whatever order they are told of in. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Applier, type ApplierHost } from '../../src/slot/apply/applier.js';
+import { Applier, type ApplierDeps } from '../../src/slot/apply/applier.js';
 import type { StateMachine } from '../../src/slot/model/state-machine.js';
 import type { Loader } from '../../src/slot/state/pool/loader.js';
 import type { SlotState } from '../../src/slot/state/slot-state.js';
@@ -15,10 +15,10 @@ test('written entries of an async table are applied in their order, also when a 
     mustWaitToApply: () => false,
     disks: { checkpointer: { isUncommittedFull: false } },
     mayApply: () => true,
-    isTurnSpent: () => false,
+    shouldYield: () => false,
     wake: () => {},
-    entryApplied: ({ index }: BinlogEntry) => void applied.push(index),
-  } as unknown as ApplierHost<string>;
+    onEntryApplied: ({ index }: BinlogEntry) => void applied.push(index),
+  } as unknown as ApplierDeps<string>;
   const applier = new Applier<string>(
     { index: 0, term: 1 },
     {} as SlotState,
@@ -27,9 +27,9 @@ test('written entries of an async table are applied in their order, also when a 
     host,
   );
   applier.addWritten([entry(3)]);
-  applier.turn();
+  applier.applyAvailable();
   assert.deepEqual(applied, []);
   applier.addWritten([entry(1), entry(2)]);
-  applier.turn();
+  applier.applyAvailable();
   assert.deepEqual(applied, [1, 2, 3]);
 });

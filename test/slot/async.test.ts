@@ -1,7 +1,7 @@
 /** One group of an async table: what its leader answers before the majority, and what becomes of it. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { AckAnswer } from '../../src/slot/requests/wait-acks.js';
+import type { AckReply } from '../../src/slot/requests/wait-acks.js';
 import { Group, type Member, SETTINGS, SNAPSHOT } from './group.js';
 
 function asyncGroup(size = 3, settings = SETTINGS): Group {
@@ -21,7 +21,7 @@ async function cutOff(group: Group, ...lines: readonly string[]): Promise<Member
 
 function valuesOf(group: Group, member: Member, key: string): Promise<string> {
   group.ask(member, 'read', `get ${key}`, { session: `reader of ${key}`, here: true });
-  return group.clock.pass(1000).then(() => group.answers.pop()!);
+  return group.clock.pass(1000).then(() => group.replies.pop()!);
 }
 
 test('a leader answers what is in its file, before its sync and before anybody else has it', async () => {
@@ -30,7 +30,7 @@ test('a leader answers what is in its file, before its sync and before anybody e
   leader.binlog.prompt = false;
   group.ask(leader, 'write', 'set a 1');
   await group.settle();
-  assert.deepEqual(group.answers, ['set base 1 -> ok', 'set a 1 -> ok']);
+  assert.deepEqual(group.replies, ['set base 1 -> ok', 'set a 1 -> ok']);
   assert.ok(leader.events.at(-1) !== 'durable' && leader.events.includes('write entries'));
   assert.equal(leader.slot.hasUncommitted, true);
 });
@@ -38,7 +38,7 @@ test('a leader answers what is in its file, before its sync and before anybody e
 test('of a quorum group nothing is answered so early', async () => {
   const group = new Group(3);
   await cutOff(group, 'set a 1');
-  assert.deepEqual(group.answers, ['set base 1 -> ok']);
+  assert.deepEqual(group.replies, ['set base 1 -> ok']);
 });
 
 test('its disk counts for the commit only once it is synced', async () => {
@@ -47,7 +47,7 @@ test('its disk counts for the commit only once it is synced', async () => {
   leader.binlog.prompt = false;
   group.ask(leader, 'write', 'set a 1');
   await group.settle();
-  assert.deepEqual(group.answers, ['set a 1 -> ok']);
+  assert.deepEqual(group.replies, ['set a 1 -> ok']);
   const { commitIndex, lastIndex } = leader.slot.status;
   assert.equal(commitIndex, lastIndex - 1);
   leader.binlog.prompt = true;
@@ -68,12 +68,12 @@ test('no majority, no writes for long: it steps down, and its log takes no more 
     group.ask(leader, 'write', `set k${i} ${'x'.repeat(100)}`, { session: `s${i}` });
     await group.settle();
   }
-  const answered = group.answers.filter((answer) => answer.endsWith('ok')).length;
-  assert.ok(answered > 3 && answered < 15, `${answered} were answered`);
+  const replied = group.replies.filter((reply) => reply.endsWith('ok')).length;
+  assert.ok(replied > 3 && replied < 15, `${replied} were answered`);
   await group.clock.pass(1500);
   assert.equal(leader.slot.isLeader, false);
   group.ask(leader, 'write', 'set late 1');
-  assert.equal(group.answers.at(-1), 'set late 1 -> notLeader');
+  assert.equal(group.replies.at(-1), 'set late 1 -> notLeader');
 });
 
 test('what another leader cut is rolled back to the last checkpoint and the committed log, and counted', async () => {
@@ -87,7 +87,7 @@ test('what another leader cut is rolled back to the last checkpoint and the comm
   await group.clock.pass(300);
   group.heal();
   await group.clock.pass(1000);
-  assert.deepEqual(leader.slot.appliedTo, next.slot.appliedTo);
+  assert.deepEqual(leader.slot.appliedPosition, next.slot.appliedPosition);
   assert.ok(leader.events.includes('back to 0'), leader.events.join('\n'));
   assert.ok(leader.events.includes('cut 3 2 0'));
   for (const member of group.members) {
@@ -108,17 +108,17 @@ test('a rollback begins at the newest checkpoint, which never holds what may be 
   group.ask(leader, 'write', 'set base 1');
   // Until its own disk has it, too.
   await group.clock.pass(700);
-  await group.clock.settle(leader.checkpointer.round());
+  await group.clock.settle(leader.checkpointer.runRound());
   const stored = leader.slot.stored!.meta.appliedIndex;
   group.isolate(leader);
   group.ask(leader, 'write', 'set a lost');
   await group.settle();
   // Frozen where it stands, it waits for a commit that does not come; other rounds are not held up.
-  await group.clock.settle(leader.checkpointer.round());
-  await group.clock.settle(leader.checkpointer.round());
+  await group.clock.settle(leader.checkpointer.runRound());
+  await group.clock.settle(leader.checkpointer.runRound());
   group.ask(leader, 'write', 'clear');
   await group.settle();
-  await group.clock.settle(leader.checkpointer.round());
+  await group.clock.settle(leader.checkpointer.runRound());
   assert.equal(leader.slot.stored!.meta.appliedIndex, stored);
   await group.clock.pass(4000);
   group.ask(group.leader, 'write', 'set b 2');
@@ -127,8 +127,8 @@ test('a rollback begins at the newest checkpoint, which never holds what may be 
   await group.clock.pass(1000);
   assert.ok(leader.events.includes(`back to ${stored}`), leader.events.join('\n'));
   assert.ok(leader.events.includes('cut 2 1 0'));
-  await group.clock.settle(leader.checkpointer.round());
-  assert.equal(leader.slot.stored!.meta.appliedIndex, leader.slot.appliedTo.index);
+  await group.clock.settle(leader.checkpointer.runRound());
+  assert.equal(leader.slot.stored!.meta.appliedIndex, leader.slot.appliedPosition.index);
   assert.equal(await valuesOf(group, leader, 'a'), 'get a -> (none)');
   assert.equal(await valuesOf(group, leader, 'base'), 'get base -> 1@never');
 });
@@ -136,17 +136,17 @@ test('a rollback begins at the newest checkpoint, which never holds what may be 
 test('a checkpoint that was frozen ahead is written once its index is committed, while writes go on', async () => {
   const group = asyncGroup();
   const leader = await cutOff(group, 'set a 1');
-  await group.clock.settle(leader.checkpointer.round());
-  const { index } = leader.slot.appliedTo;
+  await group.clock.settle(leader.checkpointer.runRound());
+  const { index } = leader.slot.appliedPosition;
   group.ask(leader, 'write', 'set a 2');
   await group.settle();
   assert.equal(leader.slot.stored, undefined);
   group.heal();
   await group.clock.pass(800);
-  await group.clock.settle(leader.checkpointer.round());
+  await group.clock.settle(leader.checkpointer.runRound());
   assert.equal(leader.slot.stored!.meta.appliedIndex, index, 'as it was frozen');
-  await group.clock.settle(leader.checkpointer.round());
-  assert.equal(leader.slot.stored!.meta.appliedIndex, leader.slot.appliedTo.index);
+  await group.clock.settle(leader.checkpointer.runRound());
+  assert.equal(leader.slot.stored!.meta.appliedIndex, leader.slot.appliedPosition.index);
 });
 
 test('a former leader shows nothing that may yet be cut to readers of its own replica', async () => {
@@ -161,7 +161,7 @@ test('a former leader shows nothing that may yet be cut to readers of its own re
     await group.clock.pass(10);
   }
   await group.clock.pass(1000);
-  const seen = new Set(group.answers.filter((answer) => answer.startsWith('get a')));
+  const seen = new Set(group.replies.filter((reply) => reply.startsWith('get a')));
   assert.ok(seen.has('get a -> (none)') && !seen.has('get a -> lost@never'), [...seen].join());
 });
 
@@ -179,18 +179,18 @@ test('a write that is in the file of a leader that is none any more is not answe
     commit: 0,
     readRound: 0,
     sentAtMs: 0,
-    sleep: false,
+    quiesce: false,
   });
   await group.clock.pass(6000);
-  const answer = group.answers.find((one) => one.startsWith('set a'));
-  assert.ok(answer === 'set a 1 -> notLeader' || answer === 'set a 1 -> unknown', answer);
+  const reply = group.replies.find((one) => one.startsWith('set a'));
+  assert.ok(reply === 'set a 1 -> notLeader' || reply === 'set a 1 -> unknown', reply);
 });
 
-function ask(member: Member, needed: number, deadlineMs: number): AckAnswer[] {
-  const answers: AckAnswer[] = [];
-  const { index, term } = member.slot.appliedTo;
-  member.slot.askAcks({ index, term, needed, deadlineMs, answer: (answer) => void answers.push(answer) });
-  return answers;
+function ask(member: Member, needed: number, deadlineMs: number): AckReply[] {
+  const replies: AckReply[] = [];
+  const { index, term } = member.slot.appliedPosition;
+  member.slot.queryAcks({ index, term, needed, deadlineMs, reply: (reply) => void replies.push(reply) });
+  return replies;
 }
 
 for (const isAsync of [false, true]) {
@@ -201,7 +201,7 @@ for (const isAsync of [false, true]) {
     slow!.binlog.prompt = false;
     group.ask(leader, 'write', 'set a 1');
     await group.clock.pass(200);
-    assert.equal(group.answers.at(-1), 'set a 1 -> ok');
+    assert.equal(group.replies.at(-1), 'set a 1 -> ok');
     assert.deepEqual(ask(group.followers[1]!, 1, 1e9), [{ kind: 'refused' }]);
     const one = ask(leader, 1, 1e9);
     const two = ask(leader, 2, 1e9);
@@ -219,11 +219,11 @@ for (const isAsync of [false, true]) {
 test('WAIT counts nobody for a write that was lost with its leader', async () => {
   const group = asyncGroup();
   const leader = await cutOff(group, 'set a lost');
-  const lost = leader.slot.appliedTo;
+  const lost = leader.slot.appliedPosition;
   await group.clock.pass(4000);
-  const answers: AckAnswer[] = [];
+  const replies: AckReply[] = [];
   const next = group.leader;
-  next.slot.askAcks({ ...lost, needed: 1, deadlineMs: 1e9, answer: (answer) => void answers.push(answer) });
+  next.slot.queryAcks({ ...lost, needed: 1, deadlineMs: 1e9, reply: (reply) => void replies.push(reply) });
   await group.settle();
-  assert.deepEqual(answers, [{ kind: 'acks', count: 0, lost: true }]);
+  assert.deepEqual(replies, [{ kind: 'acks', count: 0, lost: true }]);
 });

@@ -4,8 +4,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { BlockedClients, type Waiter } from '../../src/slot/blocked/blocked-clients.js';
-import { nameOf } from '../../src/slot/model/key-encoding.js';
-import type { Group } from '../../src/slot/model/request-body.js';
+import { toKeyName } from '../../src/slot/model/key-encoding.js';
+import type { RequestBody } from '../../src/slot/model/request-body.js';
 import type { Argv } from '../../src/slot/model/state-machine.js';
 import type { View } from '../../src/slot/model/txn.js';
 import type { Outcome, SlotRequest } from '../../src/slot/requests/request.js';
@@ -32,10 +32,15 @@ class World {
   constructor() {
     this.clients = new BlockedClients<string>(
       {
-        wanted: (argv) => ({ keys: argv.slice(2), queue: 'list', takes: Number(argv[1]), isRead: false }),
-        stock: (_view, _argv, key) => this.counts.get(nameOf(key)) ?? 0,
-        nothing: NOTHING,
-        isNothing: (reply) => reply === NOTHING,
+        targetOf: (argv) => ({
+          keys: argv.slice(2),
+          queue: 'list',
+          popCount: Number(argv[1]),
+          isRead: false,
+        }),
+        availableCount: (_view, _argv, key) => this.counts.get(toKeyName(key)) ?? 0,
+        emptyReply: NOTHING,
+        isEmptyReply: (reply) => reply === NOTHING,
       },
       {
         env: this.clock.env(1).env,
@@ -46,12 +51,12 @@ class World {
         wakeLast: () => {
           this.isWoken = true;
         },
-        isTurnSpent: () => this.isBusy,
+        shouldYield: () => this.isBusy,
       },
       {
-        readSoon: (request) =>
+        readWhenReady: (request) =>
           this.later(() => request.done(done(this.first(request) === undefined ? NOTHING : '1'))),
-        enter: (request) => this.later(() => request.done(done(this.pop(request)))),
+        enqueue: (request) => this.later(() => request.done(done(this.pop(request)))),
         view: () => ({}) as View,
       },
       {
@@ -65,13 +70,21 @@ class World {
     const finish = (outcome: Outcome<string>): void =>
       void this.log.push(`${session}: ${outcome.kind === 'done' ? outcome.replies[0] : outcome.kind}`);
     const commands = [line.split(' ').map((word) => Buffer.from(word))];
-    const group = { kind: 'lone', commands } as const;
-    this.clients.take({ session, kind, here: false, group, deadlineMs: 1e9, waits: part, done: finish });
+    const body = { kind: 'lone', commands } as const;
+    this.clients.submit({
+      session,
+      kind,
+      allowFollowerRead: false,
+      body,
+      deadlineMs: 1e9,
+      blockingPart: part,
+      done: finish,
+    });
   }
 
   push(count = 1, key = 'k'): void {
     this.counts.set(key, (this.counts.get(key) ?? 0) + count);
-    this.clients.lines.touch(key);
+    this.clients.queues.touch(key);
     this.serve();
   }
 
@@ -105,18 +118,18 @@ class World {
     else this.due.push(run);
   }
 
-  private first({ group }: Pick<SlotRequest<string>, 'group'>): string | undefined {
-    const [, , ...keys] = argvOf(group);
-    return keys.map(nameOf).find((key) => (this.counts.get(key) ?? 0) > 0);
+  private first({ body }: Pick<SlotRequest<string>, 'body'>): string | undefined {
+    const [, , ...keys] = argvOf(body);
+    return keys.map(toKeyName).find((key) => (this.counts.get(key) ?? 0) > 0);
   }
 
   private pop(request: SlotRequest<string>): string {
     const key = this.first(request);
     if (key === undefined) return NOTHING;
     const count = this.counts.get(key)!;
-    const taken = Math.min(count, Number(argvOf(request.group)[1]));
+    const taken = Math.min(count, Number(argvOf(request.body)[1]));
     this.counts.set(key, count - taken);
-    this.clients.lines.touch(key);
+    this.clients.queues.touch(key);
     return `${taken} of ${key}`;
   }
 }
@@ -198,7 +211,7 @@ test('who only looks is told of what is there, and it is kept for him', () => {
 test('a replica that leads no more tells each node once that its clients are to ask again', () => {
   const world = new World();
   for (const session of ['a', 'b']) world.ask(session);
-  world.clients.end();
+  world.clients.dropAll();
   world.push();
   assert.deepEqual(world.log.slice(2), ['all of here']);
   assert.equal(world.toldSessions, '');
@@ -255,7 +268,7 @@ test('whatever happens in whatever order, nobody waits while something is there 
   );
 });
 
-function argvOf(group: Group): Argv {
+function argvOf(group: RequestBody): Argv {
   assert.ok(group.kind !== 'step');
   return group.commands[0]!;
 }

@@ -4,17 +4,17 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import {
   type ByteList,
-  bytesOf,
-  closed,
+  byteListOf,
   compareAt,
   compareWithin,
-  isAt,
-  joinLists,
-  listOf,
-  opened,
-  openList,
-  sameList,
+  concatenatedBytes,
+  concatLists,
+  equalsAt,
+  listsEqual,
+  packList,
   stringAt,
+  unpackedListOf,
+  unpackList,
 } from '../../src/slot/tree/byte-list.js';
 
 /** Every byte there is, and beginnings in common that are longer than what is compared byte by byte. */
@@ -30,11 +30,11 @@ const stringsOf = (list: ByteList): Buffer[] =>
 test('a list gives back what was put into it, one by one and all together', () => {
   fc.assert(
     fc.property(strings, (given) => {
-      const list = listOf(given);
+      const list = byteListOf(given);
       assert.deepEqual(stringsOf(list), given);
-      assert.deepEqual(stringsOf(opened(list)), given);
-      assert.deepEqual(bytesOf(list), Buffer.concat(given));
-      assert.ok(sameList(closed(opened(list)), list));
+      assert.deepEqual(stringsOf(unpackList(list)), given);
+      assert.deepEqual(concatenatedBytes(list), Buffer.concat(given));
+      assert.ok(listsEqual(packList(unpackList(list)), list));
     }),
   );
 });
@@ -42,13 +42,13 @@ test('a list gives back what was put into it, one by one and all together', () =
 test('strings are compared as their bytes are', () => {
   fc.assert(
     fc.property(strings, string, (given, other) => {
-      const list = listOf(given);
+      const list = byteListOf(given);
       given.forEach((one, i) => {
         for (const key of [other, ...given]) {
           assert.equal(Math.sign(compareAt(list, i, key)), Buffer.compare(one, key));
-          assert.equal(isAt(list, i, key), one.equals(key));
+          assert.equal(equalsAt(list, i, key), one.equals(key));
         }
-        assert.equal(Math.sign(compareWithin(opened(list), i, 0)), Buffer.compare(one, given[0]!));
+        assert.equal(Math.sign(compareWithin(unpackList(list), i, 0)), Buffer.compare(one, given[0]!));
       });
     }),
     { numRuns: 50 },
@@ -60,15 +60,16 @@ test('a list of others’ parts is the list of their strings, and keeps none of 
     fc.property(strings, strings, fc.nat(30), fc.nat(30), (a, b, from, to) => {
       const [first, second] = [Math.min(from, a.length), Math.min(to, b.length)];
       const slices = [
-        { list: listOf(a), from: first, to: a.length },
-        { list: listOf(b), from: 0, to: second },
+        { list: byteListOf(a), from: first, to: a.length },
+        { list: byteListOf(b), from: 0, to: second },
       ];
       const wanted = [...a.slice(first), ...b.slice(0, second)];
-      const joined = joinLists(slices);
+      const joined = concatLists(slices);
       assert.deepEqual(stringsOf(joined), wanted);
-      assert.ok(sameList(joined, listOf(wanted)), 'alike however it came about');
+      assert.ok(listsEqual(joined, byteListOf(wanted)), 'alike however it came about');
       for (const { list } of slices) {
-        if (typeof joined.bytes !== 'string') assert.notEqual(joined.bytes.buffer, opened(list).bytes.buffer);
+        if (typeof joined.bytes !== 'string')
+          assert.notEqual(joined.bytes.buffer, unpackList(list).bytes.buffer);
       }
     }),
   );
@@ -77,7 +78,7 @@ test('a list of others’ parts is the list of their strings, and keeps none of 
 test('what is small does not keep the memory that it came in', () => {
   const large = Buffer.alloc(1024 * 1024, 'x');
   for (const length of [10, 100_000]) {
-    const kept = bytesOf(closed(openList(large.subarray(0, length), [length])));
+    const kept = concatenatedBytes(packList(unpackedListOf(large.subarray(0, length), [length])));
     assert.ok(kept.buffer.byteLength <= 2 * Math.max(length, Buffer.poolSize), `${length}`);
   }
 });

@@ -1,7 +1,7 @@
 /** Voters of a group whose leader's node is gone take turns. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { campaignTurn } from '../../src/slot/campaign-order.js';
+import { campaignRank } from '../../src/slot/campaign-order.js';
 
 const configuration = {
   voters: [1, 2, 3, 4, 5],
@@ -12,12 +12,12 @@ const configuration = {
 };
 
 test('each voter has a turn of its own, whoever reckons', () => {
-  const turns = [1, 2, 4, 5].map((memberId) => campaignTurn(configuration, { memberId, groupId: 7 }, 3));
+  const turns = [1, 2, 4, 5].map((memberId) => campaignRank(configuration, { memberId, groupId: 7 }, 3));
   assert.deepEqual(turns.map(Math.floor).sort(), [0, 1, 2, 3]);
 });
 
 function firstOf(groupId: number, isAsync: boolean): number | undefined {
-  const turnOf = (memberId: number): number => campaignTurn(configuration, { memberId, groupId, isAsync }, 3);
+  const turnOf = (memberId: number): number => campaignRank(configuration, { memberId, groupId, isAsync }, 3);
   return [1, 2, 4, 5].find((memberId) => Math.floor(turnOf(memberId)) === 0);
 }
 

@@ -10,8 +10,14 @@ const words = (line: string): Buffer[] => line.split(' ').map((word) => Buffer.f
 
 /** Applies the lines as one transaction. */
 async function write(home: Home, ...lines: string[]): Promise<string> {
-  const groups = [{ kind: 'atomic', commands: lines.map(words) }] as const;
-  const [replies] = await home.append({ rules: FEATURE_LEVEL, timeMs: 1, seedHigh: 1, seedLow: 1, groups });
+  const bodies = [{ kind: 'atomic', commands: lines.map(words) }] as const;
+  const [replies] = await home.append({
+    featureLevel: FEATURE_LEVEL,
+    timeMs: 1,
+    seedHigh: 1,
+    seedLow: 1,
+    bodies,
+  });
   return replies!.join('');
 }
 
@@ -26,7 +32,7 @@ async function homeWithSketch(): Promise<Home> {
 
 test('what is counted while a checkpoint is written is counted once after a crash', async () => {
   const home = await homeWithSketch();
-  const round = home.checkpointer.round();
+  const round = home.checkpointer.runRound();
   await write(home, 'cms.incrby k x 1');
   await write(home, 'cms.incrby k x 1');
   await home.bag.until(round);

@@ -8,7 +8,7 @@ import { seededRandom } from '../../src/runtime/random.js';
 import { readStoredStates } from '../../src/slot/checkpoint/stored-states.js';
 import { stateRange } from '../../src/slot/model/key-encoding.js';
 import type { BodyLimits } from '../../src/slot/model/value-body.js';
-import { allRows } from '../../src/storage/engine/rows.js';
+import { readAllRows } from '../../src/storage/engine/rows.js';
 import { show } from '../commands/harness.js';
 import { shownBy } from '../commands/shown.js';
 import { CHECKPOINT, Home } from './home.js';
@@ -32,7 +32,7 @@ const members = (from: number, count: number): string =>
   Array.from({ length: count }, (_, i) => `${from + i} member${from + i}`).join(' ');
 
 /** What is there before, the entry that is larger than a batch, and what follows before the next checkpoint. */
-const STORIES: readonly (readonly [name: string, ...lines: string[]])[] = [
+const SCENARIOS: readonly (readonly [name: string, ...lines: string[]])[] = [
   ['a copy', `zadd z ${members(0, 300)}`, 'copy z y', 'zrem y member7', 'zadd y 5.5 new'],
   ['a copy that is gone at once', `zadd z ${members(0, 300)}`, 'copy z y', 'del y', 'set y v'],
   [
@@ -54,7 +54,7 @@ const STORIES: readonly (readonly [name: string, ...lines: string[]])[] = [
 ];
 const READS = ['zrange z 0 -1 withscores', 'zrange y 0 -1 withscores', 'get t', 'get z', 'get y'];
 
-for (const [name, before, large, ...after] of STORIES) {
+for (const [name, before, large, ...after] of SCENARIOS) {
   test(`${name}: bounded batches, and any of them may be the last before a power cut`, async () => {
     const whole = await run(before!, large!, after, Number.POSITIVE_INFINITY);
     assert.ok(whole.batches.length > 2, `${whole.batches.length} batches`);
@@ -73,7 +73,7 @@ test('what a power cut leaves of a new state is cleared, also where the log neve
     await home.open(SETTINGS);
     await append(home, `zadd z ${members(0, 300)}`);
     const batches = watch(home);
-    void home.checkpointer.round();
+    void home.checkpointer.runRound();
     for (let draws = 0; batches.length < cutAfter && draws < 1000; draws++) await home.bag.draw();
     if (batches.length < cutAfter) return;
     // Another's snapshot takes the place of the log.
@@ -83,9 +83,9 @@ test('what a power cut leaves of a new state is cleared, also where the log neve
     const { byReplica } = await home.bag.until(readStoredStates(home.engine));
     // The root switch was under way, and has survived: the state is the replica's own.
     if (byReplica.size > 0) return;
-    for (let round = 0; round < 3; round++) await home.bag.until(home.checkpointer.round());
+    for (let round = 0; round < 3; round++) await home.bag.until(home.checkpointer.runRound());
     const everything = { from: stateRange(1).from, to: Buffer.alloc(5, 0xff) };
-    const left = await home.bag.until(allRows(home.engine, everything));
+    const left = await home.bag.until(readAllRows(home.engine, everything));
     assert.deepEqual(left, [], `cut after ${cutAfter} batches`);
   }
 });
@@ -100,11 +100,11 @@ async function run(
   const home = new Home(seededRandom(3), LIMITS, machine);
   await home.open(SETTINGS);
   await append(home, before);
-  await home.bag.until(home.checkpointer.round());
+  await home.bag.until(home.checkpointer.runRound());
   home.state.evict(0);
   await append(home, large);
   const batches = watch(home);
-  const round = home.checkpointer.round();
+  const round = home.checkpointer.runRound();
   if (cutAfter === Number.POSITIVE_INFINITY) {
     await home.bag.until(round);
     for (const line of after) await append(home, line);
@@ -125,11 +125,11 @@ async function run(
 async function append(home: Home, line: string): Promise<void> {
   const commands = [line.split(' ').map((word) => Buffer.from(word, 'latin1'))];
   await home.append({
-    rules: 1,
+    featureLevel: 1,
     timeMs: 1000,
     seedHigh: 1,
     seedLow: 1,
-    groups: [{ kind: 'lone', commands }],
+    bodies: [{ kind: 'lone', commands }],
   });
 }
 
@@ -153,16 +153,16 @@ test('an interrupted checkpoint leaves no page of a sketch that a replay would r
     const home = new Home(seededRandom(cutAfter), LIMITS, machine);
     await home.open(SETTINGS);
     await append(home, 'set k v');
-    await home.bag.until(home.checkpointer.round());
+    await home.bag.until(home.checkpointer.runRound());
     await append(home, 'cms.initbydim sketch 100000 4');
     await append(home, `cms.incrby sketch ${items.map((item) => `${item} 1`).join(' ')}`);
     const batches = watch(home);
-    void home.checkpointer.round();
+    void home.checkpointer.runRound();
     for (let draws = 0; batches.length < cutAfter && draws < 1000; draws++) await home.bag.draw();
     // The replay writes a checkpoint between the two entries, and evicts the sketch.
     const increments = home.log.pop()!;
     await home.restart(true, SETTINGS);
-    await home.bag.until(home.checkpointer.round());
+    await home.bag.until(home.checkpointer.runRound());
     home.state.evict(0);
     home.log.push(increments);
     if (home.appliedIndex < home.log.length) await home.applyNext();

@@ -9,11 +9,11 @@ import { type Random, seededRandom } from '../../src/runtime/random.js';
 import { stateMachine } from '../../src/scripting/state-machine.js';
 import type { CheckpointSettings } from '../../src/slot/checkpoint/checkpointer.js';
 import { decodeEntry } from '../../src/slot/model/log-entry.js';
-import type { CommandGroup } from '../../src/slot/model/request-body.js';
+import type { CommandBatch } from '../../src/slot/model/request-body.js';
 import type { StateMachine } from '../../src/slot/model/state-machine.js';
 import type { BodyLimits } from '../../src/slot/model/value-body.js';
 import { generationOf, toKeyRecord } from '../../src/slot/state/pool/cached-record.js';
-import { RangeCache } from '../../src/slot/state/scan/scan-index-loader.js';
+import { LoadProgress } from '../../src/slot/state/scan/scan-index-loader.js';
 import { ReadView } from '../../src/slot/state/view.js';
 import { FakeSlot } from '../commands/fake-slot.js';
 import { show } from '../commands/harness.js';
@@ -54,10 +54,10 @@ const machine: StateMachine<string> = {
 };
 
 test('paged collections answer as whole ones do, whatever happens between two entries', async () => {
-  for (let seed = FIRST_SEED; seed < FIRST_SEED + runs(SEEDS); seed++) await new Story(seed).run();
+  for (let seed = FIRST_SEED; seed < FIRST_SEED + runs(SEEDS); seed++) await new Scenario(seed).run();
 });
 
-class Story {
+class Scenario {
   private readonly random: Random;
   private readonly home: Home;
   private readonly model = new FakeSlot(1000);
@@ -78,21 +78,21 @@ class Story {
       for (let step = 0; step < STEPS; step++) await this.step();
       await this.compare();
       await noLeftovers(this.home);
-    } catch (why) {
-      throw new Error(`seed ${this.seed}: ${String(why)}`, { cause: why });
+    } catch (error) {
+      throw new Error(`seed ${this.seed}: ${String(error)}`, { cause: error });
     }
   }
 
   private async step(): Promise<void> {
     const { home, random } = this;
-    const dice = random.below(100);
-    if (dice < 62) await this.append();
-    else if (dice < 70) await this.read();
-    else if (dice < 78) void home.checkpointer.round();
-    else if (dice < 82) await home.bag.until(home.checkpointer.round());
-    else if (dice < 90) home.state.evict(random.below(home.state.poolBytes + 1));
-    else if (dice < 96) await home.bag.draw();
-    else if (dice < 99) await home.restart(random.below(2) === 0, this.settings);
+    const rng = random.below(100);
+    if (rng < 62) await this.append();
+    else if (rng < 70) await this.read();
+    else if (rng < 78) void home.checkpointer.runRound();
+    else if (rng < 82) await home.bag.until(home.checkpointer.runRound());
+    else if (rng < 90) home.state.evict(random.below(home.state.poolBytes + 1));
+    else if (rng < 96) await home.bag.draw();
+    else if (rng < 99) await home.restart(random.below(2) === 0, this.settings);
     else await this.compare();
     assert.equal(home.state.keys, this.model.contents().length, 'keys');
   }
@@ -101,20 +101,20 @@ class Story {
     const { random } = this;
     this.model.nowMs += random.below(3) === 0 ? random.below(40) : 0;
     const entry = {
-      rules: 1,
+      featureLevel: 1,
       timeMs: this.model.nowMs,
       seedHigh: random.u32(),
       seedLow: random.u32(),
-      groups: Array.from({ length: 1 + random.below(3) }, () => this.group()),
+      bodies: Array.from({ length: 1 + random.below(3) }, () => this.group()),
     };
     const position = { at: 0 };
-    const expected = entry.groups.map((group) =>
+    const expected = entry.bodies.map((group) =>
       this.modelled(group, () => seededRandom(entry.seedHigh, entry.seedLow, position.at++)),
     );
-    assert.deepEqual(await this.home.append(entry), expected, JSON.stringify(entry.groups.map(words)));
+    assert.deepEqual(await this.home.append(entry), expected, JSON.stringify(entry.bodies.map(words)));
   }
 
-  private group(): CommandGroup {
+  private group(): CommandBatch {
     const { random } = this;
     const kind = random.below(3) === 0 ? 'atomic' : 'lone';
     if (random.below(10) === 0) return { kind, commands: comeAndGone(random).map(bytes) };
@@ -122,11 +122,11 @@ class Story {
   }
 
   /** What the group answers on whole records. */
-  private modelled({ kind, commands }: CommandGroup, dice: () => Random): string[] {
+  private modelled({ kind, commands }: CommandBatch, rng: () => Random): string[] {
     const { model } = this;
     return commands.map((argv) => {
       const txn = model.begin();
-      const ctx = { nowMs: model.nowMs, index: 1, rules: 1, random: dice() };
+      const ctx = { nowMs: model.nowMs, index: 1, featureLevel: 1, random: rng() };
       const { reply, failed } = machine.apply(txn, argv, ctx);
       assert.ok(kind === 'atomic' || kind === 'lone');
       if (!failed) model.commit(txn);
@@ -158,7 +158,7 @@ class Story {
 
 const KEYS = 3;
 
-function words({ kind, commands }: CommandGroup): string[] {
+function words({ kind, commands }: CommandBatch): string[] {
   return [kind, ...commands.map((argv) => argv.join(' '))];
 }
 
@@ -337,15 +337,15 @@ test('an entry decides alike with pages that are cold, and replays alike', async
   await home.open(CHECKPOINT);
   const entry = (...lines: string[]) =>
     home.append({
-      rules: 1,
+      featureLevel: 1,
       timeMs: 1000,
       seedHigh: 1,
       seedLow: 1,
-      groups: [{ kind: 'atomic' as const, commands: lines.map((line) => bytes(line.split(' '))) }],
+      bodies: [{ kind: 'atomic' as const, commands: lines.map((line) => bytes(line.split(' '))) }],
     });
   const pairs = Array.from({ length: 200 }, (_, i) => `${i} m${i}`).join(' ');
   await entry(`zadd z ${pairs}`);
-  await home.bag.until(home.checkpointer.round());
+  await home.bag.until(home.checkpointer.runRound());
   home.state.evict(0);
   home.faults = 0;
   const [replies] = await entry('zrank z m150', 'zrange z 100 101', 'zadd z 100.5 new', 'zrank z m150');
@@ -361,14 +361,14 @@ test('a page that was read before it was changed, written and evicted is not tak
   await home.open(CHECKPOINT);
   const entry = (line: string) =>
     home.append({
-      rules: 1,
+      featureLevel: 1,
       timeMs: 1000,
       seedHigh: 1,
       seedLow: 1,
-      groups: [{ kind: 'lone' as const, commands: [bytes(line.split(' '))] }],
+      bodies: [{ kind: 'lone' as const, commands: [bytes(line.split(' '))] }],
     });
   await entry(`rpush l ${Array.from({ length: 8 }, (_, i) => `old${i}`).join(' ')}`);
-  await home.bag.until(home.checkpointer.round());
+  await home.bag.until(home.checkpointer.runRound());
   const record = home.state.find('l');
   assert.ok(record !== undefined && record !== 'absent');
   const generation = generationOf(record.record)!;
@@ -392,7 +392,7 @@ test('a page that was read before it was changed, written and evicted is not tak
   const reading = home.state.loadPages(known);
   for (let draws = 0; draws < 5; draws++) await home.bag.draw();
   await entry('lset l 3 new');
-  await home.bag.until(home.checkpointer.round());
+  await home.bag.until(home.checkpointer.runRound());
   home.state.evict(0);
   arrive();
   await home.bag.until(reading);
@@ -403,12 +403,12 @@ test('a command on cold pages runs again as often as its trees are deep, and not
   const home = new Home(seededRandom(7), SMALL, machine);
   await home.open(CHECKPOINT);
   const run = async (...lines: string[]): Promise<number> => {
-    await home.bag.until(home.checkpointer.round());
+    await home.bag.until(home.checkpointer.runRound());
     home.state.evict(0);
     home.faults = 0;
     const commands = lines.map((line) => bytes(line.split(' ')));
-    const groups = [{ kind: 'lone' as const, commands }];
-    await home.append({ rules: 1, timeMs: 1000, seedHigh: 1, seedLow: 1, groups });
+    const bodies = [{ kind: 'lone' as const, commands }];
+    await home.append({ featureLevel: 1, timeMs: 1000, seedHigh: 1, seedLow: 1, bodies });
     return home.faults;
   };
   const names = Array.from({ length: 2000 }, (_, i) => `m${i}`);
@@ -453,27 +453,27 @@ test('a huge key goes at once, its pages in bounded steps through power cuts, an
   await home.open(settings);
   const entry = (line: string) =>
     home.append({
-      rules: 1,
+      featureLevel: 1,
       timeMs: 1000,
       seedHigh: 1,
       seedLow: 1,
-      groups: [{ kind: 'lone' as const, commands: [bytes(line.split(' '))] }],
+      bodies: [{ kind: 'lone' as const, commands: [bytes(line.split(' '))] }],
     });
   const pagesLeft = async (): Promise<number> =>
     (await home.rows()).filter(([key]) => key.readUInt16BE(4) >= 0x4000 && key.readUInt16BE(4) < 0x8000)
       .length;
   const items = Array.from({ length: 18_000 }, (_, i) => `item${i}`).join(' ');
   await entry(`rpush l ${items}`);
-  await home.bag.until(home.checkpointer.round());
+  await home.bag.until(home.checkpointer.runRound());
   const most = await pagesLeft();
   assert.ok(most > 2500, `${most} pages`);
   await entry('del l');
   await entry('rpush l a b c d e f');
   const own = '["a", "b", "c", "d", "e", "f"]';
   let rounds = 0;
-  for (; home.state.pages.mayReclaim || home.state.hasUnwritten; rounds++) {
+  for (; home.state.pages.mayHaveReclaimRows || home.state.hasUnwritten; rounds++) {
     assert.ok(rounds < 50, 'never ends');
-    await home.bag.until(home.checkpointer.round());
+    await home.bag.until(home.checkpointer.runRound());
     assert.equal(await home.read('lrange l 0 -1'), own);
     if (rounds % 2 === 0) await home.restart(true, settings);
   }
@@ -488,16 +488,16 @@ test('fields that die together go with several entries, are seen by nobody meanw
   await home.open(CHECKPOINT);
   const at = (timeMs: number, ...lines: string[]) =>
     home.append({
-      rules: 2,
+      featureLevel: 2,
       timeMs,
       seedHigh: 1,
       seedLow: 1,
-      groups: lines.map((line) => ({ kind: 'lone' as const, commands: [bytes(line.split(' '))] })),
+      bodies: lines.map((line) => ({ kind: 'lone' as const, commands: [bytes(line.split(' '))] })),
     });
   const names = Array.from({ length: 2500 }, (_, i) => `f${i}`);
   await at(1000, `hset h ${names.map((name) => `${name} v`).join(' ')} stays v`);
   await at(1000, `hpexpire h 500 fields ${names.length} ${names.join(' ')}`);
-  await home.bag.until(home.checkpointer.round());
+  await home.bag.until(home.checkpointer.runRound());
   home.state.evict(0);
   assert.deepEqual(await at(1500, 'hlen h', 'hget h f7', 'hrandfield h 5'), [[':1'], ['nil'], ['["stays"]']]);
   assert.equal(await home.read('hgetall h'), '{"stays": "v"}');
@@ -516,11 +516,11 @@ test('a read asks for a clock entry when it newly finds a field dead', async () 
   const home = new Home(seededRandom(9), SMALL, machine);
   await home.open(CHECKPOINT);
   const line = (text: string) => ({ kind: 'lone' as const, commands: [bytes(text.split(' '))] });
-  const groups = [line('hset h a 1 b 2'), line('hpexpire h 10 fields 1 a')];
-  await home.append({ rules: 2, timeMs: 1000, seedHigh: 1, seedLow: 1, groups });
+  const bodies = [line('hset h a 1 b 2'), line('hpexpire h 10 fields 1 a')];
+  await home.append({ featureLevel: 2, timeMs: 1000, seedHigh: 1, seedLow: 1, bodies });
   const readAt = (nowMs: number, stampedMs: number) =>
     faultOf(() => {
-      const view = new ReadView(home.state, nowMs, new RangeCache(), stampedMs);
+      const view = new ReadView(home.state, nowMs, new LoadProgress(), stampedMs);
       return machine.read(view, bytes(['hlen', 'h']), { nowMs, random: seededRandom(1) });
     });
   assert.equal(readAt(1009, 1000), ':2');
@@ -532,16 +532,16 @@ test("who reads a very large collection says so first, once, and whoever stops e
   const home = new Home(seededRandom(9), undefined, machine);
   await home.open({ ...CHECKPOINT, slotDirtyBytesMax: 1 << 28, checkpointBytesMax: 1 << 28 });
   const members = Array.from({ length: 60_000 }, (_, at) => `m${at}`);
-  const groups = [{ kind: 'lone' as const, commands: [bytes(['rpush', 'l', ...members])] }];
-  await home.append({ rules: 1, timeMs: 1000, seedHigh: 1, seedLow: 1, groups });
-  const read = (words: readonly string[], ranges: RangeCache) =>
+  const bodies = [{ kind: 'lone' as const, commands: [bytes(['rpush', 'l', ...members])] }];
+  await home.append({ featureLevel: 1, timeMs: 1000, seedHigh: 1, seedLow: 1, bodies });
+  const read = (words: readonly string[], ranges: LoadProgress) =>
     faultOf(() => {
       const view = new ReadView(home.state, 1000, ranges, 1000);
       return machine.read(view, bytes(words), { nowMs: 1000, random: seededRandom(1) });
     });
-  const ranges = new RangeCache();
+  const ranges = new LoadProgress();
   assert.deepEqual(read(['lrange', 'l', '0', '-1'], ranges), [{ kind: 'silence', entries: 60_000 }]);
   ranges.announcedEntries = 60_000;
   assert.equal(typeof read(['lrange', 'l', '0', '-1'], ranges), 'string');
-  assert.equal(typeof read(['lpos', 'l', 'm10'], new RangeCache()), 'string');
+  assert.equal(typeof read(['lpos', 'l', 'm10'], new LoadProgress()), 'string');
 });

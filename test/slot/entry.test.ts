@@ -3,11 +3,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import {
-  bytesOfGroup,
   type CommandEntry,
   decodeEntry,
-  ENTRY_HEAD_BYTES_MAX,
+  ENTRY_HEADER_BYTES_MAX,
   encodeEntry,
+  maxEncodedBytes,
 } from '../../src/slot/model/log-entry.js';
 import { FormatError } from '../../src/util/bytes.js';
 
@@ -26,11 +26,11 @@ const group = fc.record(
 const u32 = fc.integer({ min: 0, max: 0xffffffff });
 const entry: fc.Arbitrary<CommandEntry> = fc.record(
   {
-    rules: fc.nat(),
+    featureLevel: fc.nat(),
     timeMs: fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER }),
     seedHigh: u32,
     seedLow: u32,
-    groups: fc.array(group, { maxLength: 4 }),
+    bodies: fc.array(group, { maxLength: 4 }),
   },
   { noNullPrototype: true },
 );
@@ -42,7 +42,7 @@ test('an entry comes back as it was written', () => {
 test("an entry is never larger than the sum of its parts' estimates: limits are checked on those", () => {
   fc.assert(
     fc.property(entry, (one) => {
-      const estimate = one.groups.reduce((sum, each) => sum + bytesOfGroup(each), ENTRY_HEAD_BYTES_MAX);
+      const estimate = one.bodies.reduce((sum, each) => sum + maxEncodedBytes(each), ENTRY_HEADER_BYTES_MAX);
       assert.ok(encodeEntry(one).length <= estimate);
     }),
   );
@@ -50,11 +50,11 @@ test("an entry is never larger than the sum of its parts' estimates: limits are 
 
 test('an entry that was cut, prolonged, or is of another version is refused', () => {
   const bytes = encodeEntry({
-    rules: 1,
+    featureLevel: 1,
     timeMs: 1000,
     seedHigh: 1,
     seedLow: 2,
-    groups: [{ kind: 'atomic', commands: [[Buffer.from('set'), Buffer.from('k')]] }],
+    bodies: [{ kind: 'atomic', commands: [[Buffer.from('set'), Buffer.from('k')]] }],
   });
   for (let length = 0; length < bytes.length; length++) {
     assert.throws(() => decodeEntry(bytes.subarray(0, length)), FormatError);
@@ -68,8 +68,8 @@ test('noise is read as an entry or refused with FormatError, whatever count it a
   const read = (bytes: Buffer): CommandEntry | undefined => {
     try {
       return decodeEntry(bytes);
-    } catch (why) {
-      assert.ok(why instanceof FormatError, String(why));
+    } catch (error) {
+      assert.ok(error instanceof FormatError, String(error));
       return undefined;
     }
   };

@@ -2,7 +2,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { type Due, type DueVerdict, ExpiryWindow } from '../../src/slot/state/expiry/expiry-window.js';
+import {
+  type ExpiryEntry,
+  type ExpiryStatus,
+  ExpiryWindow,
+} from '../../src/slot/state/expiry/expiry-window.js';
 
 const step = fc.oneof(
   fc.record({ kind: fc.constant('set' as const), key: fc.nat(12), at: fc.nat(40) }),
@@ -19,7 +23,7 @@ class Truth {
   readonly expiries = new Map<number, number>();
   readonly coldKeys = new Set<number>();
 
-  readonly judge = ({ name, expireAtMs }: Due): DueVerdict => {
+  readonly judge = ({ name, expireAtMs }: ExpiryEntry): ExpiryStatus => {
     if (this.coldKeys.has(keyNamed(name))) return 'unknown';
     return this.expiries.get(keyNamed(name)) === expireAtMs ? 'due' : 'stale';
   };
@@ -58,7 +62,7 @@ function run(
     case 'set':
       truth.expiries.set(one.key, one.at);
       truth.coldKeys.delete(one.key);
-      heap.added({ name: nameOfKey(one.key), expireAtMs: one.at });
+      heap.add({ name: nameOfKey(one.key), expireAtMs: one.at });
       break;
     case 'persist':
       truth.expiries.delete(one.key);
@@ -68,7 +72,7 @@ function run(
       truth.coldKeys.add(one.key);
       break;
     case 'tidy':
-      heap.tidy(truth.judge);
+      heap.dropStale(truth.judge);
       break;
     case 'load':
       load(heap, truth, one.written);
@@ -85,9 +89,9 @@ function run(
 
 function take(now: number, most: number, heap: ExpiryWindow, truth: Truth): void {
   let taken = heap.takeDue(now, most, truth.judge);
-  while (taken.unknown.length > 0 || taken.behind) {
+  while (taken.unknown.length > 0 || taken.needsLoad) {
     assert.deepEqual(taken.due, []);
-    if (taken.behind) load(heap, truth, true);
+    if (taken.needsLoad) load(heap, truth, true);
     for (const { name } of taken.unknown) truth.coldKeys.delete(keyNamed(name));
     taken = heap.takeDue(now, most, truth.judge);
   }
@@ -104,8 +108,8 @@ function load(heap: ExpiryWindow, truth: Truth, written: boolean): void {
   if (horizon === undefined) return;
   const all = truth
     .due(Infinity, Infinity)
-    .map(([key, expireAtMs]): Due => ({ name: nameOfKey(key), expireAtMs }));
-  const isBefore = (due: Due): boolean =>
+    .map(([key, expireAtMs]): ExpiryEntry => ({ name: nameOfKey(key), expireAtMs }));
+  const isBefore = (due: ExpiryEntry): boolean =>
     due.expireAtMs < horizon.expireAtMs || (due.expireAtMs === horizon.expireAtMs && due.name < horizon.name);
   const rest = written ? all.filter((due) => !isBefore(due)) : [];
   heap.extend(rest.slice(0, KEPT), rest[KEPT], all);

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import type { Step } from '../../src/slot/model/internal-commands.js';
-import { argumentsOf, decodeEntry, encodeEntry } from '../../src/slot/model/log-entry.js';
-import type { Group } from '../../src/slot/model/request-body.js';
-import { readCommands, writtenCommands } from '../../src/slot/model/request-body-codec.js';
+import type { InternalCommand } from '../../src/slot/model/internal-commands.js';
+import { argumentCountOf, decodeEntry, encodeEntry } from '../../src/slot/model/log-entry.js';
+import type { RequestBody } from '../../src/slot/model/request-body.js';
+import { bodyFromCommands, bodyToCommands } from '../../src/slot/model/request-body-codec.js';
 import { FormatError } from '../../src/util/bytes.js';
 
 const UNIT = '8.1.1ih0i8s9dh1d3.1';
@@ -15,30 +15,30 @@ const effects = (name: string, hex: string): Buffer =>
   Buffer.concat([Buffer.from([1, name.length]), key(name), Buffer.from(hex, 'hex')]);
 
 /** Entries that version 859279b has logged. */
-const RELEASED: readonly (readonly [entry: string, step: Step])[] = [
+const RELEASED: readonly (readonly [entry: string, step: InternalCommand])[] = [
   [
     '0105000001a29d35dd7d47d43266d1560ecd0100010405006c6f636b13382e312e316968306938733964683164332e31013006626f74683a31',
-    { kind: 'lock', unit: UNIT, waits: false, exclusive: [key('both:1')], shared: [] },
+    { kind: 'lock', txnId: UNIT, waits: false, exclusive: [key('both:1')], shared: [] },
   ],
   [
     '0105000001a29d35dda0ff181649c61fe21d010001070700636f6d6d697413382e312e316968306938733964683164332e310f0106626f74683a31010401010078000231320f0106626f74683a32010401010078000231360f0106626f74683a3301040101003100',
     {
       kind: 'commit',
-      unit: UNIT,
-      effects: effects('both:1', '01040101007800'),
-      others: [
-        { groupId: 12, effects: effects('both:2', '01040101007800') },
-        { groupId: 16, effects: effects('both:3', '01040101003100') },
+      txnId: UNIT,
+      writeSet: effects('both:1', '01040101007800'),
+      participants: [
+        { groupId: 12, writeSet: effects('both:2', '01040101007800') },
+        { groupId: 16, writeSet: effects('both:3', '01040101003100') },
       ],
     },
   ],
   [
     '0105000001a29d35dda6aacbfa0950de0c7101000103070066696e69736813382e312e316968306938733964683164332e310f0106626f74683a3301040101003100',
-    { kind: 'finish', unit: UNIT, effects: effects('both:3', '01040101003100') },
+    { kind: 'finish', txnId: UNIT, writeSet: effects('both:3', '01040101003100') },
   ],
   [
     '0105000001a29d35ddb121e51d81b769d84d010001020700666f7267657413382e312e316968306938733964683164332e31',
-    { kind: 'forget', unit: UNIT },
+    { kind: 'forget', txnId: UNIT },
   ],
   [
     '0105000001a29d35fb0e2df79cc7e901c1b401000103060073706c6974040c000e000a180e0010003e03010302',
@@ -51,34 +51,34 @@ const RELEASED: readonly (readonly [entry: string, step: Step])[] = [
   ['0105000001a29d360a456603ddddf7c60d9f010001020700657870656374011a', { kind: 'expectMerge', groupId: 26 }],
   [
     '0105000001a29d360a4b60421e9496577a480100010206006c65617665020008',
-    { kind: 'leave', target: { groupId: 8, hasAll: false } },
+    { kind: 'leave', target: { groupId: 8, isComplete: false } },
   ],
   [
     '0105000001a29d360a5171af4fa5cce7ee9a0100010406006d65726765041c002000011a0101',
-    { kind: 'merge', interval: { from: 7168, to: 8192 }, groupId: 26, livesBefore: 1 },
+    { kind: 'merge', interval: { from: 7168, to: 8192 }, groupId: 26, generationOffset: 1 },
   ],
 ];
 
 test('steps in logs of a released version are what they were, and are written with the same bytes', () => {
-  for (const [hex, step] of RELEASED) {
+  for (const [hex, command] of RELEASED) {
     const bytes = Buffer.from(hex, 'hex');
     const entry = decodeEntry(bytes);
-    assert.deepEqual(entry.groups, [{ kind: 'step', step }]);
+    assert.deepEqual(entry.bodies, [{ kind: 'step', command }]);
     assert.equal(encodeEntry(entry).toString('hex'), hex);
   }
 });
 
 /** As version 859279b builds them, one character a byte. */
-const WORDS: readonly (readonly [words: readonly string[], group: Group])[] = [
+const WORDS: readonly (readonly [words: readonly string[], group: RequestBody])[] = [
   [
     ['\0lock', UNIT, '1:1', 'a', 'b'],
-    step({ kind: 'lock', unit: UNIT, waits: true, exclusive: [key('a')], shared: [key('b')] }),
+    step({ kind: 'lock', txnId: UNIT, waits: true, exclusive: [key('a')], shared: [key('b')] }),
   ],
-  [['\0rows', UNIT, 'row'], step({ kind: 'readRows', unit: UNIT, rows: [key('row')] })],
-  [['\0rows', '', 'row'], step({ kind: 'readRows', unit: undefined, rows: [key('row')] })],
-  [['\0rows', UNIT], step({ kind: 'confirm', unit: UNIT })],
-  [['\0finish', UNIT, ''], step({ kind: 'finish', unit: UNIT, effects: key('') })],
-  [['\0fate', UNIT], step({ kind: 'isOpen', unit: UNIT })],
+  [['\0rows', UNIT, 'row'], step({ kind: 'readRows', txnId: UNIT, rows: [key('row')] })],
+  [['\0rows', '', 'row'], step({ kind: 'readRows', txnId: undefined, rows: [key('row')] })],
+  [['\0rows', UNIT], step({ kind: 'confirm', txnId: UNIT })],
+  [['\0finish', UNIT, ''], step({ kind: 'finish', txnId: UNIT, writeSet: key('') })],
+  [['\0fate', UNIT], step({ kind: 'isOpen', txnId: UNIT })],
   [['\0home', 'a', 'b'], step({ kind: 'copyPages', keys: [key('a'), key('b')] })],
   [['\0expect'], step({ kind: 'expectMerge', groupId: undefined })],
   [
@@ -86,40 +86,40 @@ const WORDS: readonly (readonly [words: readonly string[], group: Group])[] = [
     {
       kind: 'lone',
       commands: [[key('eval'), key('return 1'), key('0')]],
-      users: [{ name: 'anna', rights: '~a* +@all' }],
+      users: [{ name: 'anna', permissions: '~a* +@all' }],
     },
   ],
 ];
 
-function step(one: Step): Group {
-  return { kind: 'step', step: one };
+function step(one: InternalCommand): RequestBody {
+  return { kind: 'step', command: one };
 }
 
 test('steps and the rights of scripts are said to nodes of a released version in its own words', () => {
   for (const [words, group] of WORDS) {
     const written = [words.map((word) => Buffer.from(word, 'latin1'))];
-    assert.deepEqual(readCommands('lone', written), group);
-    assert.deepEqual(writtenCommands(group), written);
-    assert.equal(argumentsOf(group), words.length);
+    assert.deepEqual(bodyFromCommands('lone', written), group);
+    assert.deepEqual(bodyToCommands(group), written);
+    assert.equal(argumentCountOf(group), words.length);
   }
 });
 
 test('steps that only newer nodes know come back as they were sent', () => {
-  const unit = undefined;
-  const steps: readonly Step[] = [
+  const txnId = undefined;
+  const steps: readonly InternalCommand[] = [
     { kind: 'readKeys', keys: [key('a'), key('')] },
-    { kind: 'compareKeys', seen: [{ mark: '7:1', keys: [key('a')] }], rows: [key('row')] },
-    { kind: 'listKeys', unit: UNIT, from: 17, count: 3, holdWritesMs: 100 },
-    { kind: 'listKeys', unit, from: '17', count: 3, holdWritesMs: 0 },
-    { kind: 'compareSlot', unit, mark: '7:1' },
+    { kind: 'compareKeys', readSets: [{ readVersion: '7:1', keys: [key('a')] }], rows: [key('row')] },
+    { kind: 'listKeys', txnId: UNIT, from: 17, count: 3, holdWritesMs: 100 },
+    { kind: 'listKeys', txnId, from: '17', count: 3, holdWritesMs: 0 },
+    { kind: 'compareSlot', txnId, readVersion: '7:1' },
     { kind: 'digest', from: { row: key('row'), page: 2 ** 31 }, bytes: 4096 },
-    { kind: 'confirm', unit },
+    { kind: 'confirm', txnId },
     {
       kind: 'transact',
       txn: { atMs: 1, compares: [{ key: 'a', revision: 3 }], writes: [{ kind: 'delete', key: 'a' }] },
     },
   ];
-  for (const one of steps) assert.deepEqual(readCommands('lone', writtenCommands(step(one))), step(one));
+  for (const one of steps) assert.deepEqual(bodyFromCommands('lone', bodyToCommands(step(one))), step(one));
 });
 
 test('what is no step, or has not all that belongs to it, is refused', () => {
@@ -129,9 +129,9 @@ test('what is no step, or has not all that belongs to it, is refused', () => {
     fc.property(name, fc.array(word, { maxLength: 5 }), (first, others) => {
       const written = [[first, ...others].map((one) => Buffer.from(one, 'latin1'))];
       try {
-        const group = readCommands('lone', written);
+        const group = bodyFromCommands('lone', written);
         assert.equal(group.kind, 'step');
-        assert.deepEqual(readCommands('lone', writtenCommands(group)), group);
+        assert.deepEqual(bodyFromCommands('lone', bodyToCommands(group)), group);
       } catch (thrown) {
         assert.ok(thrown instanceof FormatError, String(thrown));
       }
@@ -142,7 +142,7 @@ test('what is no step, or has not all that belongs to it, is refused', () => {
     [key('\0forget'), key(UNIT)],
     [key('get'), key('a')],
   ];
-  assert.throws(() => readCommands('atomic', two), FormatError);
+  assert.throws(() => bodyFromCommands('atomic', two), FormatError);
 });
 
 const NAMES = [

@@ -7,23 +7,23 @@ import assert from 'node:assert/strict';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import { Snapshots } from '../../src/node/replicas/snapshots.js';
 import type { Message } from '../../src/raft/message.js';
-import type { Lane } from '../../src/rpc/transport/transport.js';
+import type { StreamKind } from '../../src/rpc/transport/transport.js';
 import { Checkpointer } from '../../src/slot/checkpoint/checkpointer.js';
-import { PartedEngine } from '../../src/slot/engine/range-mapped-engine.js';
-import type { UnitStep } from '../../src/slot/model/internal-commands.js';
-import { stepGroup } from '../../src/slot/model/request-body.js';
-import { Pump } from '../../src/slot/raft-scheduler.js';
+import { RangeMappedEngine } from '../../src/slot/engine/range-mapped-engine.js';
+import type { TxnCommand } from '../../src/slot/model/internal-commands.js';
+import { internalBatch } from '../../src/slot/model/request-body.js';
+import { RaftScheduler } from '../../src/slot/raft-scheduler.js';
 import type { Outcome, SlotRequest } from '../../src/slot/requests/request.js';
 import { Slot, type SlotSettings } from '../../src/slot/slot.js';
-import type { SlotChannels, SlotDisks } from '../../src/slot/slot-deps.js';
+import type { SlotPubSub, SlotStorage } from '../../src/slot/slot-deps.js';
 import type { SlotSnapshots } from '../../src/slot/snapshot/install.js';
 import type { SnapshotSettings } from '../../src/slot/snapshot/sender.js';
-import { DuePace } from '../../src/slot/state/expiry/active-expiry.js';
-import { noPoolFigures } from '../../src/slot/state/pool/pool-stats.js';
+import { ExpiryPacer } from '../../src/slot/state/expiry/active-expiry.js';
+import { emptyPoolStats } from '../../src/slot/state/pool/pool-stats.js';
 import { SharedPool } from '../../src/slot/state/pool/shared-pool.js';
 import { SlotState } from '../../src/slot/state/slot-state.js';
 import type { Binlog, BinlogEntry, BinlogRecord, UnsyncedAppend } from '../../src/storage/binlog/binlog.js';
-import { AMPLE } from '../../src/storage/disk-space.js';
+import { DISK_OK } from '../../src/storage/disk-space.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
 import { VirtualClock } from '../pm/virtual-env.js';
 import { CHECKPOINT } from './home.js';
@@ -72,9 +72,9 @@ export const SNAPSHOT: SnapshotSettings = {
 /** For slots whose followers never lag. */
 export function noSnapshots<R>(): SlotSnapshots<R> {
   return {
-    wanted: () => assert.fail('a snapshot is wanted'),
-    needed: () => ({ after: Number.POSITIVE_INFINITY, bytesMax: 0 }),
-    installed: () => assert.fail('a snapshot was installed'),
+    onSnapshotNeeded: () => assert.fail('a snapshot is wanted'),
+    retentionNeed: () => ({ after: Number.POSITIVE_INFINITY, bytesMax: 0 }),
+    onInstalled: () => assert.fail('a snapshot was installed'),
   };
 }
 
@@ -82,15 +82,18 @@ export function noSnapshots<R>(): SlotSnapshots<R> {
 export class HandBinlog implements Binlog {
   prompt = true;
   readonly sizeBytes = 0;
-  readonly figures = { batches: 0, records: 0, entries: 0, bytes: 0 };
-  readonly space = AMPLE;
+  readonly stats = { batches: 0, records: 0, entries: 0, bytes: 0 };
+  readonly diskState = DISK_OK;
   readonly sampleAfterMs = 1000;
   readonly lastReplicaId = 0;
   readonly batches: (readonly BinlogRecord[])[] = [];
   released = 0;
   private readonly entries = new Map<number, BinlogEntry>();
-  private waiting: { records: readonly BinlogRecord[]; resolve: () => void; reject: (why: Error) => void }[] =
-    [];
+  private waiting: {
+    records: readonly BinlogRecord[];
+    resolve: () => void;
+    reject: (reason: Error) => void;
+  }[] = [];
   /** Written by appendUnsynced; durable with the next flush. */
   private readonly unsynced: (() => void)[] = [];
 
@@ -148,8 +151,8 @@ export class HandBinlog implements Binlog {
     this.released = index;
   }
 
-  async sampleSpace(): Promise<typeof AMPLE> {
-    return AMPLE;
+  async sampleDiskState(): Promise<typeof DISK_OK> {
+    return DISK_OK;
   }
 
   async purge(): Promise<void> {}
@@ -172,10 +175,10 @@ export class HandBinlog implements Binlog {
 export interface Member {
   readonly id: number;
   readonly slot: Slot<string>;
-  readonly pump: Pump<string>;
+  readonly scheduler: RaftScheduler<string>;
   readonly binlog: HandBinlog;
   readonly checkpointer: Checkpointer;
-  readonly engine: PartedEngine;
+  readonly engine: RangeMappedEngine;
   readonly snapshots: Snapshots<string>;
   /** What it did, in order: appends, durability, messages by kind, entries applied. */
   readonly events: string[];
@@ -189,10 +192,10 @@ export class Group {
   readonly members: Member[];
   /** `from>to` pairs whose messages are lost. */
   readonly cut = new Set<string>();
-  readonly answers: string[] = [];
+  readonly replies: string[] = [];
   keysAreFollowed = false;
   /** Snapshot messages that are lost: by kind, `begin`, `chunk`, ... */
-  losesSnapshot: (from: number, to: number, lane: Lane, message: Buffer) => boolean = () => false;
+  losesSnapshot: (from: number, to: number, lane: StreamKind, message: Buffer) => boolean = () => false;
 
   constructor(
     size: number,
@@ -202,7 +205,7 @@ export class Group {
   ) {
     const ids = Array.from({ length: size }, (_, i) => i + 1);
     this.members = ids.map((id) => this.member(id, ids));
-    for (const { pump } of this.members) pump.start();
+    for (const { scheduler } of this.members) scheduler.start();
   }
 
   get leader(): Member {
@@ -216,7 +219,7 @@ export class Group {
   join(): Member {
     const member = this.member(this.members.length + 1, []);
     this.members.push(member);
-    member.pump.start();
+    member.scheduler.start();
     return member;
   }
 
@@ -248,24 +251,30 @@ export class Group {
     this.cut.clear();
   }
 
-  /** Sends a command to a member; the answer goes to `answers` as `line -> outcome`. */
+  /** Sends a command to a member; the answer goes to `replies` as `line -> outcome`. */
   ask(
     member: Member,
     kind: 'read' | 'write',
-    asked: string | UnitStep,
+    asked: string | TxnCommand,
     more: { session?: string; forMs?: number; term?: number; here?: boolean; reader?: number } = {},
   ): void {
-    const { session = 's', forMs = 5000, term = 0, here = false, reader } = more;
+    const {
+      session = 's',
+      forMs = 5000,
+      term = 0,
+      here: allowFollowerRead = false,
+      reader: trackingNodeId,
+    } = more;
     const isLine = typeof asked === 'string';
-    const name = isLine ? short(asked) : `step ${asked.kind}${'unit' in asked ? ` ${asked.unit}` : ''}`;
+    const name = isLine ? short(asked) : `step ${asked.kind}${'txnId' in asked ? ` ${asked.txnId}` : ''}`;
     const request: SlotRequest<string> = {
       session,
       kind,
-      here,
-      reader,
-      group: isLine ? { kind: 'lone', commands: [argv(asked)] } : stepGroup(asked),
+      allowFollowerRead,
+      trackingNodeId,
+      body: isLine ? { kind: 'lone', commands: [argv(asked)] } : internalBatch(asked),
       deadlineMs: this.nowMs + forMs,
-      done: (outcome) => void this.answers.push(`${name} -> ${words(outcome)}`),
+      done: (outcome) => void this.replies.push(`${name} -> ${words(outcome)}`),
     };
     member.slot.execute(request, term);
   }
@@ -284,9 +293,9 @@ export class Group {
     const gauges = { diskLow: false, applyHeld: false, isUncommittedFull: false };
     const event = (what: string): void => void events.push(what);
     const binlog = new HandBinlog(event);
-    const engine = new PartedEngine(new MemoryEngine());
-    const stop = (why: unknown): void => void fatal.push(String(why));
-    const pump = new Pump<string>(env, binlog, 10, stop, () => {});
+    const engine = new RangeMappedEngine(new MemoryEngine());
+    const stop = (reason: unknown): void => void fatal.push(String(reason));
+    const scheduler = new RaftScheduler<string>(env, binlog, 10, stop, () => {});
     const checkpointer = new Checkpointer(env, engine, CHECKPOINT, 0, stop);
     const { newStateId } = checkpointer;
     const state = new SlotState(engine, newStateId, newStateId(), undefined);
@@ -297,49 +306,49 @@ export class Group {
       engine,
       checkpointer,
       settings: this.snapshot,
-      slotOf: () => slot,
+      getSlot: () => slot,
       send: (to, lane, bytes) => this.sendSnapshot(id, to, lane, bytes),
       isReachable: (to) => !this.cut.has(`${id}>${to}`),
-      isToBeSplit: () => false,
+      hasPendingSplit: () => false,
       diskLow: () => gauges.diskLow,
-      installed: () => event(`snapshot at ${slot.appliedTo.index}`),
-      damaged: () => {},
+      onInstalled: () => event(`snapshot at ${slot.appliedPosition.index}`),
+      onCorrupt: () => {},
       fatal: stop,
     });
     const slot: Slot<string> = new Slot<string>(id, descriptor, state, undefined, undefined, {
       env,
-      machine: tinyMachine,
+      stateMachine: tinyMachine,
       settings,
       shared: {
         slotCount: 1,
         pool: new SharedPool(settings),
-        duePace: new DuePace(env),
-        figures: noPoolFigures(),
+        expiryPacer: new ExpiryPacer(env),
+        stats: emptyPoolStats(),
       },
-      pump,
+      scheduler,
       disks: { binlog, engine, ...gauged(checkpointer, gauges) },
       peers: {
         send: (_slot, message) => this.send(id, message, event),
         isDown: () => false,
-        announceBusy: (forMs) => event(`busy for ${forMs}`),
+        announceStall: (forMs) => event(`busy for ${forMs}`),
         featureLevel: () => FEATURE_LEVEL,
         snapshots,
       },
-      channels: this.channels(event),
+      pubsub: this.channels(event),
       onEvent: (_slot, one) => {
         if (one.kind === 'entryApplied') event(`applied ${one.entry.index}`);
         if (one.kind === 'writesLost')
-          event(`cut ${one.count.writes} ${one.count.keys} ${one.count.doubtfulWrites}`);
-        if (one.kind === 'rolledBack') event(`back to ${slot.appliedTo.index}`);
-        if (one.kind === 'failed') stop(one.why);
+          event(`cut ${one.count.writes} ${one.count.keys} ${one.count.uncertainWrites}`);
+        if (one.kind === 'rolledBack') event(`back to ${slot.appliedPosition.index}`);
+        if (one.kind === 'failed') stop(one.error);
       },
     });
     checkpointer.add(slot);
-    pump.add(slot);
-    return { id, slot, pump, binlog, checkpointer, engine, snapshots, events, fatal, gauges };
+    scheduler.add(slot);
+    return { id, slot, scheduler, binlog, checkpointer, engine, snapshots, events, fatal, gauges };
   }
 
-  private channels(event: (what: string) => void): SlotChannels {
+  private channels(event: (what: string) => void): SlotPubSub {
     return {
       publish: (_groupId, notices) => {
         for (const one of notices)
@@ -349,7 +358,7 @@ export class Group {
               : `said ${one.channel} ${one.payload}`,
           );
       },
-      keysAreFollowed: () => this.keysAreFollowed,
+      keyspaceEventsEnabled: () => this.keysAreFollowed,
       invalidate: (stale) => {
         for (const { nodeId, names, writer } of stale)
           event(`stale at ${nodeId}: ${names?.join(' ') ?? 'all'}${writer && `, by ${writer}`}`);
@@ -359,7 +368,7 @@ export class Group {
     };
   }
 
-  private sendSnapshot(from: number, to: number, lane: Lane, bytes: Buffer): boolean {
+  private sendSnapshot(from: number, to: number, lane: StreamKind, bytes: Buffer): boolean {
     const message = Buffer.from(bytes);
     this.watch.after(1, () => {
       if (this.cut.has(`${from}>${to}`) || this.losesSnapshot(from, to, lane, message)) return;
@@ -382,22 +391,22 @@ export class Group {
 function gauged(
   checkpointer: Checkpointer,
   gauges: Member['gauges'],
-): Pick<SlotDisks<unknown>, 'checkpointer' | 'pressure'> {
+): Pick<SlotStorage<unknown>, 'checkpointer' | 'pressure'> {
   return {
     checkpointer: {
-      mustWait: () => gauges.applyHeld,
+      shouldStallWrites: () => gauges.applyHeld,
       get isUncommittedFull() {
         return gauges.isUncommittedFull;
       },
       exclusive: (work) => checkpointer.exclusive(work),
     },
-    pressure: { refuses: () => gauges.diskLow },
+    pressure: { rejects: () => gauges.diskLow },
   };
 }
 
 function words(outcome: Outcome<string>): string {
   if (outcome.kind === 'done') return outcome.replies.join();
-  return outcome.kind === 'refused' ? outcome.why : 'unknown';
+  return outcome.kind === 'refused' ? outcome.reason : 'unknown';
 }
 
 function short(line: string): string {

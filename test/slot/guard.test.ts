@@ -1,7 +1,7 @@
 /** Transactions that lean on watched keys: done only if nobody touched them, whoever was on his way meanwhile. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { RangeCache } from '../../src/slot/state/scan/scan-index-loader.js';
+import { LoadProgress } from '../../src/slot/state/scan/scan-index-loader.js';
 import { ReadView } from '../../src/slot/state/view.js';
 import { Watches } from '../../src/slot/state/watches.js';
 import { Group, type Member } from './group.js';
@@ -15,11 +15,11 @@ function exec(group: Group, member: Member, token: string, line: string): void {
     {
       session: 'watcher',
       kind: 'write',
-      here: false,
-      group: { kind: 'atomic', commands: [argv(line)], watched: [{ token, keys: [KEY] }] },
+      allowFollowerRead: false,
+      body: { kind: 'atomic', commands: [argv(line)], watched: [{ token, keys: [KEY] }] },
       deadlineMs: group.nowMs + 5000,
       done: (outcome) =>
-        void group.answers.push(`${line} -> ${outcome.kind === 'refused' ? outcome.why : outcome.kind}`),
+        void group.replies.push(`${line} -> ${outcome.kind === 'refused' ? outcome.reason : outcome.kind}`),
     },
     0,
   );
@@ -43,17 +43,17 @@ test('a transaction is done where its key was left alone, and not where it was t
   exec(group, leader, late, 'set k 5');
   await group.settle();
   assert.deepEqual(
-    group.answers.filter((answer) => !answer.startsWith('set other')).map((answer) => answer.split(' ')[4]),
+    group.replies.filter((reply) => !reply.startsWith('set other')).map((reply) => reply.split(' ')[4]),
     ['done', 'done', 'touched', 'touched', 'ok'],
   );
 });
 
 test("another leader's word, a cleared slot and a forgotten key count as touched", () => {
   const watches = new Watches();
-  watches.restart(7);
+  watches.reset(7);
   const token = watches.watch(['a', 'b']);
   assert.ok(watches.isUntouched(['a', 'b'], token));
-  watches.touched('b');
+  watches.touch('b');
   assert.ok(watches.isUntouched(['a'], token));
   assert.ok(!watches.isUntouched(['a', 'b'], token));
   assert.ok(watches.isUntouched(['b'], watches.watch(['b'])), 'touched before it was watched again');
@@ -63,7 +63,7 @@ test("another leader's word, a cleared slot and a forgotten key count as touched
   watches.clear();
   assert.ok(!watches.isUntouched(['a'], newer));
   const last = watches.watch(['a']);
-  watches.restart(8);
+  watches.reset(8);
   watches.watch(['a']);
   assert.ok(!watches.isUntouched(['a'], last));
 });
@@ -85,7 +85,7 @@ test('what dies by itself is missed by those who lean on it, removed or not, and
   const leader = await group.elect();
   const { state, clock } = leader.slot;
   const watch = (): string =>
-    new ReadView(state, clock.nowMs(), new RangeCache(), clock.lastStampMs).watch([KEY]);
+    new ReadView(state, clock.nowMs(), new LoadProgress(), clock.lastStampMs).watch([KEY]);
   group.ask(leader, 'write', 'set k 1');
   await group.settle();
   group.ask(leader, 'write', `expire k ${clock.nowMs() + 50}`);
@@ -97,7 +97,7 @@ test('what dies by itself is missed by those who lean on it, removed or not, and
   await group.settle();
   exec(group, leader, watch(), 'set after 1');
   await group.settle();
-  assert.deepEqual(group.answers.slice(2), [
+  assert.deepEqual(group.replies.slice(2), [
     'set early 1 -> done',
     'set late 1 -> touched',
     'set after 1 -> done',
@@ -113,7 +113,7 @@ test('who watches a key that was forgotten does not vouch for what happened to i
     const watches = new Watches();
     const token = watches.watch(['k']);
     forget(watches);
-    watches.touched('k');
+    watches.touch('k');
     const later = watches.watch(['k']);
     assert.ok(!watches.isUntouched(['k'], token));
     assert.ok(watches.isUntouched(['k'], later));

@@ -1,11 +1,11 @@
 /** A command that holds up the event loop for long is announced, and begins once the word has left. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { sealPayload } from '../../src/rdb/dump-payload.js';
+import { encodeDumpPayload } from '../../src/rdb/dump-payload.js';
 import type { Value } from '../../src/rdb/value.js';
 import { writeValue } from '../../src/rdb/write-value.js';
 import { stateMachine } from '../../src/scripting/state-machine.js';
-import { Announcements, BUSY_MS_MAX } from '../../src/slot/model/long-running-commands.js';
+import { STALL_MS_MAX, StallAnnouncer } from '../../src/slot/model/long-running-commands.js';
 import { words } from '../commands/harness.js';
 
 const group = (kind: 'lone' | 'atomic', ...lengths: number[]) => ({
@@ -15,7 +15,10 @@ const group = (kind: 'lone' | 'atomic', ...lengths: number[]) => ({
 
 test('small commands are begun without a word, however many stand in one entry', () => {
   const said: number[] = [];
-  const announcements = new Announcements({ isTurnSpent: () => false, announceBusy: (ms) => said.push(ms) });
+  const announcements = new StallAnnouncer({
+    shouldYield: () => false,
+    announceStall: (ms) => said.push(ms),
+  });
   const many = group('lone', ...new Array<number>(5000).fill(100));
   assert.equal(announcements.mustWait(0, many), false);
   assert.deepEqual(said, []);
@@ -24,17 +27,20 @@ test('small commands are begun without a word, however many stand in one entry',
 
 test('a large one is announced once, and waits two turns', () => {
   const said: number[] = [];
-  const announcements = new Announcements({ isTurnSpent: () => false, announceBusy: (ms) => said.push(ms) });
+  const announcements = new StallAnnouncer({
+    shouldYield: () => false,
+    announceStall: (ms) => said.push(ms),
+  });
   const large = group('lone', 3, 100_000);
   const waits = [1, 2, 3].map(() => announcements.mustWait(7, large));
   assert.deepEqual([waits, said.length], [[true, true, false], 1]);
   announcements.mustWait(8, group('lone', 10_000_000));
-  assert.equal(said[1], BUSY_MS_MAX);
+  assert.equal(said[1], STALL_MS_MAX);
 });
 
 test('a value to be restored counts as many arguments as it has elements', () => {
   const restore = (value: Value): number =>
-    stateMachine.weight([...words('restore k 0'), sealPayload(writeValue(value))]);
+    stateMachine.weight([...words('restore k 0'), encodeDumpPayload(writeValue(value))]);
   const elements = Array.from({ length: 300_000 }, (_, i) => Buffer.from(`${i}`));
   assert.equal(restore({ kind: 'set', count: elements.length, elements }), 300_000);
   assert.equal(restore({ kind: 'string', bytes: Buffer.alloc(10_000_000) }), 1);

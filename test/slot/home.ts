@@ -6,11 +6,11 @@ import assert from 'node:assert/strict';
 import { setImmediate as turn } from 'node:timers/promises';
 import { type Env, silentLog } from '../../src/runtime/env.js';
 import { type Random, seededRandom } from '../../src/runtime/random.js';
-import { EntryRun } from '../../src/slot/apply/entry-execution.js';
+import { EntryExecution } from '../../src/slot/apply/entry-execution.js';
 import {
-  type Checkpointed,
   Checkpointer,
   type CheckpointSettings,
+  type CheckpointTarget,
 } from '../../src/slot/checkpoint/checkpointer.js';
 import { readStoredStates } from '../../src/slot/checkpoint/stored-states.js';
 import { stateRange } from '../../src/slot/model/key-encoding.js';
@@ -19,11 +19,11 @@ import type { StateMachine } from '../../src/slot/model/state-machine.js';
 import { PageFault, type PageNeed } from '../../src/slot/model/txn.js';
 import { BODY_LIMITS } from '../../src/slot/model/value-body.js';
 import type { StateMeta } from '../../src/slot/state/record-codec.js';
-import { loadRange, RangeCache } from '../../src/slot/state/scan/scan-index-loader.js';
+import { LoadProgress, loadScanRange } from '../../src/slot/state/scan/scan-index-loader.js';
 import { SlotState } from '../../src/slot/state/slot-state.js';
 import { ReadView } from '../../src/slot/state/view.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
-import { allRows } from '../../src/storage/engine/rows.js';
+import { readAllRows } from '../../src/storage/engine/rows.js';
 import { tinyMachine } from './tiny-machine.js';
 
 export const CHECKPOINT: CheckpointSettings = {
@@ -32,7 +32,7 @@ export const CHECKPOINT: CheckpointSettings = {
   slotDirtyBytesMax: 1 << 20,
   dirtyBytesTarget: 1 << 20,
   dirtyBytesMax: 1 << 21,
-  clearingRestMs: 0,
+  gcPauseMs: 0,
 };
 
 /** What was asked of the world and has not happened yet; `draw` makes one of it happen. */
@@ -65,7 +65,7 @@ export class Bag {
   }
 }
 
-export class Home implements Checkpointed {
+export class Home implements CheckpointTarget {
   readonly replicaId = 5;
   readonly hasUncommitted = false;
   readonly log: Buffer[] = [];
@@ -94,11 +94,11 @@ export class Home implements Checkpointed {
     this.bag = new Bag(random);
     this.env = {
       monotonicMs: () => 0,
-      latelyMs: () => 0,
+      cachedMonotonicMs: () => 0,
       wallMs: () => 0,
       after: () => ({ cancel: () => {} }),
       defer: this.bag.put,
-      turnMs: () => 0,
+      loopIterationMs: () => 0,
       random: seededRandom(1),
       log: silentLog,
     };
@@ -109,13 +109,13 @@ export class Home implements Checkpointed {
   async open(settings: CheckpointSettings = CHECKPOINT): Promise<string[][][]> {
     const { byReplica, lastStateId } = await this.bag.until(readStoredStates(this.engine));
     const stored = byReplica.get(this.replicaId);
-    this.checkpointer = new Checkpointer(this.env, this.engine, settings, lastStateId, (why) =>
-      assert.fail(String(why)),
+    this.checkpointer = new Checkpointer(this.env, this.engine, settings, lastStateId, (reason) =>
+      assert.fail(String(reason)),
     );
     const { newStateId } = this.checkpointer;
     this.state = new SlotState(this.engine, newStateId, stored?.stateId ?? newStateId(), stored?.meta, {
       limits: this.limits,
-      expiriesKept: this.expiriesKept,
+      expiryWindowSize: this.expiriesKept,
       isByRange: this.isByRange,
     });
     if (stored !== undefined) await this.bag.until(this.state.open());
@@ -135,7 +135,7 @@ export class Home implements Checkpointed {
 
   /** All rows of the state. */
   rows(): Promise<readonly (readonly [Buffer, Buffer])[]> {
-    return this.bag.until(allRows(this.engine, stateRange(this.state.stateId)));
+    return this.bag.until(readAllRows(this.engine, stateRange(this.state.stateId)));
   }
 
   append(entry: CommandEntry): Promise<string[][]> {
@@ -145,9 +145,10 @@ export class Home implements Checkpointed {
 
   async applyNext(): Promise<string[][]> {
     const data = this.log[this.appliedIndex]!;
-    const run = new EntryRun(this.state, this.machine, data, this.appliedIndex + 1);
+    const run = new EntryExecution(this.state, this.machine, data, this.appliedIndex + 1);
     this.running = true;
-    for (let needs = run.go(); needs !== undefined; needs = run.go()) await this.load(needs, run.ranges);
+    for (let needs = run.resume(); needs !== undefined; needs = run.resume())
+      await this.load(needs, run.progress);
     this.running = false;
     this.appliedIndex++;
     this.lastStampMs = decodeEntry(data).timeMs;
@@ -163,7 +164,7 @@ export class Home implements Checkpointed {
   }
 
   async readArgv(args: readonly Buffer[], nowMs = this.lastStampMs): Promise<string> {
-    const ranges = new RangeCache();
+    const ranges = new LoadProgress();
     for (;;) {
       const ctx = { nowMs, random: seededRandom(1) };
       const needs = faultOf(() =>
@@ -174,7 +175,7 @@ export class Home implements Checkpointed {
     }
   }
 
-  freeze(): ReturnType<Checkpointed['freeze']> {
+  freeze(): ReturnType<CheckpointTarget['freeze']> {
     if (this.running || (this.appliedIndex === this.durableIndex && !this.state.hasUnwritten))
       return undefined;
     const configuration = {
@@ -189,7 +190,7 @@ export class Home implements Checkpointed {
     return { frozen: this.state.freeze(), meta };
   }
 
-  checkpointed(meta: StateMeta): void {
+  onCheckpointed(meta: StateMeta): void {
     this.durableIndex = meta.appliedIndex;
   }
 
@@ -197,7 +198,7 @@ export class Home implements Checkpointed {
     this.state.thaw();
   }
 
-  private async load(needs: readonly PageNeed[], ranges: RangeCache): Promise<void> {
+  private async load(needs: readonly PageNeed[], ranges: LoadProgress): Promise<void> {
     this.faults++;
     const keys = needs.flatMap((need) => (need.kind === 'record' ? [need.key] : []));
     const pages = needs.flatMap((need) => (need.kind === 'page' ? [need] : []));
@@ -205,7 +206,8 @@ export class Home implements Checkpointed {
     if (pages.length > 0) await this.bag.until(this.state.loadPages(pages));
     for (const need of needs) {
       if (need.kind === 'expiries') await this.bag.until(this.state.loadExpiries());
-      if (need.kind === 'range') await this.bag.until(loadRange(this.engine, this.state, need.walk, ranges));
+      if (need.kind === 'range')
+        await this.bag.until(loadScanRange(this.engine, this.state, need.scanRange, ranges));
       if (need.kind === 'silence') ranges.announcedEntries = need.entries;
       assert.notEqual(need.kind, 'clock', 'nothing is newly dead here');
     }

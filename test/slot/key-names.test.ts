@@ -5,24 +5,24 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Random, seededRandom } from '../../src/runtime/random.js';
-import { PartedEngine } from '../../src/slot/engine/range-mapped-engine.js';
+import { RangeMappedEngine } from '../../src/slot/engine/range-mapped-engine.js';
 import {
-  nameOf,
+  hashPosition,
+  keyHashesOf,
   parseRecordKey,
-  placeOf,
-  positionOf,
   recordRangeEnd,
   recordRangeStart,
+  toKeyName,
 } from '../../src/slot/model/key-encoding.js';
 import { ALL_HASH_SLOTS, ALL_NAMES, isWithin, positionOfKey } from '../../src/slot/model/position.js';
-import type { ScanPosition, Walk, WantedName } from '../../src/slot/model/txn.js';
-import { expiryOf, type KeptRecord, kindOf } from '../../src/slot/state/pool/cached-record.js';
+import type { KeyFilter, ScanPosition, ScanRange } from '../../src/slot/model/txn.js';
+import { type CompactRecord, expiryOf, recordKind } from '../../src/slot/state/pool/cached-record.js';
 import { decodeRecord } from '../../src/slot/state/record-codec.js';
-import type { FoundPage } from '../../src/slot/state/scan/scan-index.js';
-import { loadRange, RangeCache } from '../../src/slot/state/scan/scan-index-loader.js';
+import type { ScanIndexPage } from '../../src/slot/state/scan/scan-index.js';
+import { LoadProgress, loadScanRange } from '../../src/slot/state/scan/scan-index-loader.js';
 import { SlotState } from '../../src/slot/state/slot-state.js';
 import type { Engine } from '../../src/storage/engine/engine.js';
-import { allRows } from '../../src/storage/engine/rows.js';
+import { readAllRows } from '../../src/storage/engine/rows.js';
 import { show } from '../commands/harness.js';
 import { shownBy } from '../commands/shown.js';
 import { runs } from '../runs.js';
@@ -42,14 +42,14 @@ interface Row {
 const machine = shownBy(show);
 
 test('names in memory equal those of the engine merged with memory, whatever happens to both', async () => {
-  for (let seed = 1; seed <= runs(SEEDS); seed++) await new Story(seed).run();
+  for (let seed = 1; seed <= runs(SEEDS); seed++) await new Scenario(seed).run();
 });
 
-class Story {
+class Scenario {
   private readonly random: Random;
   private readonly home: Home;
   private timeMs = 1000;
-  private answered = 0;
+  private replied = 0;
 
   constructor(private readonly seed: number) {
     this.random = seededRandom(seed, 5);
@@ -64,22 +64,22 @@ class Story {
         await this.step();
         if (step % 4 === 0) this.compare(await this.truth());
       }
-      assert.ok(this.answered > STEPS, 'names were in memory');
+      assert.ok(this.replied > STEPS, 'names were in memory');
       await this.split();
-    } catch (why) {
-      throw new Error(`seed ${this.seed}`, { cause: why });
+    } catch (error) {
+      throw new Error(`seed ${this.seed}`, { cause: error });
     }
   }
 
   private async step(): Promise<void> {
     const { home, random } = this;
-    const dice = random.below(100);
-    if (dice < 50) await this.write();
-    else if (dice < 75) await this.scan();
-    else if (dice < 83) void home.checkpointer.round();
-    else if (dice < 87) await home.bag.until(home.checkpointer.round());
-    else if (dice < 93) home.state.evict(random.below(home.state.poolBytes + 1));
-    else if (dice < 98) await home.bag.draw();
+    const rng = random.below(100);
+    if (rng < 50) await this.write();
+    else if (rng < 75) await this.scan();
+    else if (rng < 83) void home.checkpointer.runRound();
+    else if (rng < 87) await home.bag.until(home.checkpointer.runRound());
+    else if (rng < 93) home.state.evict(random.below(home.state.poolBytes + 1));
+    else if (rng < 98) await home.bag.draw();
     else await home.restart(random.below(2) === 0);
   }
 
@@ -88,11 +88,11 @@ class Story {
     this.timeMs += random.below(3) === 0 ? random.below(100) : 0;
     const commands = Array.from({ length: 1 + random.below(20) }, () => this.command());
     await this.home.append({
-      rules: 2,
+      featureLevel: 2,
       timeMs: this.timeMs,
       seedHigh: 1,
       seedLow: random.u32(),
-      groups: [
+      bodies: [
         { kind: 'lone', commands: commands.map((words) => words.map((word) => Buffer.from(word, 'latin1'))) },
       ],
     });
@@ -101,15 +101,15 @@ class Story {
   private command(): readonly string[] {
     const { random } = this;
     const key = this.key();
-    const dice = random.below(100);
-    if (dice < 25) return ['set', key, 'v'];
-    if (dice < 45) return ['mset', ...Array.from({ length: 50 }, () => [this.key(), 'v']).flat()];
-    if (dice < 55) return ['set', key, 'v', 'pxat', String(this.timeMs + 1 + random.below(500))];
-    if (dice < 65) return ['pexpireat', key, String(this.timeMs + random.below(500))];
-    if (dice < 80) return ['del', key, this.key(), this.key()];
-    if (dice < 85) return ['sadd', key, 'm'];
-    if (dice < 90) return ['lpush', key, 'm'];
-    if (dice < 99) return ['rename', key, this.key()];
+    const rng = random.below(100);
+    if (rng < 25) return ['set', key, 'v'];
+    if (rng < 45) return ['mset', ...Array.from({ length: 50 }, () => [this.key(), 'v']).flat()];
+    if (rng < 55) return ['set', key, 'v', 'pxat', String(this.timeMs + 1 + random.below(500))];
+    if (rng < 65) return ['pexpireat', key, String(this.timeMs + random.below(500))];
+    if (rng < 80) return ['del', key, this.key(), this.key()];
+    if (rng < 85) return ['sadd', key, 'm'];
+    if (rng < 90) return ['lpush', key, 'm'];
+    if (rng < 99) return ['rename', key, this.key()];
     return random.below(10) === 0 ? ['flushall'] : ['persist', key];
   }
 
@@ -121,12 +121,13 @@ class Story {
     return `key:${number}`;
   }
 
-  private walk(): Walk {
+  private walk(): ScanRange {
     const { random } = this;
     const [one, other] = [this.key(), this.key()].sort();
     const count = 1 + random.below(random.below(2) === 0 ? 10 : 600);
-    const wants = random.below(2) === 0 ? undefined : endsWithFive;
-    if (!this.home.isByRange) return { from: positionOf(placeOf(Buffer.from(one!, 'latin1'))), count, wants };
+    const filter = random.below(2) === 0 ? undefined : endsWithFive;
+    if (!this.home.isByRange)
+      return { from: hashPosition(keyHashesOf(Buffer.from(one!, 'latin1'))), count, filter };
     const to = random.below(2) === 0 ? ALL_NAMES.to : other!;
     return { from: one!, to: to === one ? `${to}\0` : to, count, isBackwards: random.below(2) === 0 };
   }
@@ -139,12 +140,12 @@ class Story {
     const { home } = this;
     for (;;) {
       const { state } = home;
-      const { generation, stateId } = state;
+      const { engineVersion, stateId } = state;
       const range = { from: recordRangeStart(stateId, home.isByRange ? '' : 0), to: recordRangeEnd(stateId) };
-      const rows = await home.bag.until(allRows(home.engine, range));
-      if (state.generation !== generation || state.stateId !== stateId) continue;
-      const found = new Map<string, KeptRecord>();
-      for (const [key, value] of rows) found.set(nameOf(parseRecordKey(key).key), decodeRecord(value));
+      const rows = await home.bag.until(readAllRows(home.engine, range));
+      if (state.engineVersion !== engineVersion || state.stateId !== stateId) continue;
+      const found = new Map<string, CompactRecord>();
+      for (const [key, value] of rows) found.set(toKeyName(parseRecordKey(key).key), decodeRecord(value));
       for (const { name, record } of state.unwritten()) {
         if (record === undefined) found.delete(name);
         else found.set(name, record);
@@ -153,18 +154,18 @@ class Story {
     }
   }
 
-  private row(name: string, record: KeptRecord): Row {
-    const position = this.home.isByRange ? name : positionOf(placeOf(Buffer.from(name, 'latin1')));
-    return { name, position, kind: kindOf(record), expireAtMs: expiryOf(record) };
+  private row(name: string, record: CompactRecord): Row {
+    const position = this.home.isByRange ? name : hashPosition(keyHashesOf(Buffer.from(name, 'latin1')));
+    return { name, position, kind: recordKind(record), expireAtMs: expiryOf(record) };
   }
 
   /** Every page that memory can answer. */
   private compare(truth: readonly Row[]): void {
     for (let asked = 0; asked < 20; asked++) {
       const walk = this.walk();
-      const page = this.home.state.names.read(walk);
+      const page = this.home.state.scanIndex.read(walk);
       if ('missing' in page) continue;
-      this.answered++;
+      this.replied++;
       assert.deepEqual(shown(page), expected(truth, walk));
     }
   }
@@ -172,15 +173,15 @@ class Story {
   /** The rows stay where they are: the lower part belongs to a new state. */
   private async split(): Promise<void> {
     const { home } = this;
-    await home.bag.until(home.checkpointer.round());
-    await home.bag.until(home.checkpointer.round());
+    await home.bag.until(home.checkpointer.runRound());
+    await home.bag.until(home.checkpointer.runRound());
     const truth = await this.truth();
     const { isByRange } = home;
     const whole = isByRange ? ALL_NAMES : ALL_HASH_SLOTS;
     const part = { from: whole.from, to: isByRange ? 'key:2' : 7000 };
-    const engine = new PartedEngine(home.engine);
-    const stateId = home.state.freshId();
-    engine.lay(stateId, [{ ...part, under: home.state.stateId }]);
+    const engine = new RangeMappedEngine(home.engine);
+    const stateId = home.state.allocateStateId();
+    engine.setMappings(stateId, [{ ...part, physicalId: home.state.stateId }]);
     const lower = new SlotState(engine, () => 0, stateId, { keys: 1 }, { isByRange });
     const own = truth.filter(({ name }) =>
       isWithin(positionOfKey(Buffer.from(name, 'latin1'), isByRange), part),
@@ -196,28 +197,28 @@ class Story {
 async function pageOf(
   home: Home,
   state: SlotState,
-  walk: Walk,
+  walk: ScanRange,
   engine: Engine = home.engine,
-): Promise<FoundPage> {
-  const ranges = new RangeCache();
+): Promise<ScanIndexPage> {
+  const ranges = new LoadProgress();
   for (;;) {
-    const page = state.names.read(walk);
+    const page = state.scanIndex.read(walk);
     if (!('missing' in page)) return page;
-    await home.bag.until(loadRange(engine, state, page.missing, ranges));
+    await home.bag.until(loadScanRange(engine, state, page.missing, ranges));
   }
 }
 
-const endsWithFive: WantedName = (bytes, _from, to) => bytes[to - 1] === 0x35;
+const endsWithFive: KeyFilter = (bytes, _from, to) => bytes[to - 1] === 0x35;
 
 function inOrder(one: Row, other: Row): number {
   if (one.position !== other.position) return one.position < other.position ? -1 : 1;
   return one.name < other.name ? -1 : 1;
 }
 
-function shown({ rows, next }: FoundPage): unknown {
+function shown({ rows, next }: ScanIndexPage): unknown {
   return {
     rows: rows.map(({ key, position, kind, expireAtMs }) => ({
-      name: nameOf(key),
+      name: toKeyName(key),
       position,
       kind,
       expireAtMs,
@@ -226,12 +227,12 @@ function shown({ rows, next }: FoundPage): unknown {
   };
 }
 
-function expected(truth: readonly Row[], { from, to, count, isBackwards, wants }: Walk): unknown {
+function expected(truth: readonly Row[], { from, to, count, isBackwards, filter }: ScanRange): unknown {
   const asked = truth.filter(({ position }) => position >= from && (to === undefined || position < to));
   if (isBackwards) asked.reverse();
   const end = asked.findIndex(({ position }, at) => at >= count && position !== asked[at - 1]!.position);
   const rows = (end < 0 ? asked : asked.slice(0, end)).filter(
-    ({ name }) => wants === undefined || name.endsWith('5'),
+    ({ name }) => filter === undefined || name.endsWith('5'),
   );
   return { rows, next: end < 0 ? undefined : asked[isBackwards ? end - 1 : end]!.position };
 }

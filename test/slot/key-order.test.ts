@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { lastOfEach, orderOf } from '../../src/slot/tree/key-sort.js';
+import { sortedIndexes, sortKeepingLast } from '../../src/slot/tree/key-sort.js';
 
 /** Many with the same beginning, some that end within it, and zeros, which stand for what is beyond an end. */
 const key = fc
@@ -16,7 +16,7 @@ test('keys come in bytewise order, equal ones in the order given', () => {
   fc.assert(
     fc.property(fc.array(key, { maxLength: 200, size: 'max' }), (keys) => {
       const expected = keys.map((_, i) => i).sort((a, b) => Buffer.compare(keys[a]!, keys[b]!) || a - b);
-      assert.deepEqual(orderOf(keys), expected);
+      assert.deepEqual(sortedIndexes(keys), expected);
     }),
   );
 });
@@ -27,7 +27,7 @@ test('of several changes to one key the last counts', () => {
       const all = keys.map((one, at) => ({ key: one, at }));
       const last = new Map(all.map((one) => [one.key.toString('latin1'), one]));
       const expected = [...last.values()].sort((a, b) => Buffer.compare(a.key, b.key));
-      assert.deepEqual(lastOfEach(all), expected);
+      assert.deepEqual(sortKeepingLast(all), expected);
     }),
   );
 });

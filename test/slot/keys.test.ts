@@ -7,14 +7,14 @@ import {
   expiryKey,
   expiryRange,
   hash32,
+  hashPosition,
+  keyHashesOf,
   metaKey,
   nodeAreaRange,
   nodeKey,
   parseExpiryKey,
   parseNodeKey,
   parseRecordKey,
-  placeOf,
-  positionOf,
   recordKey,
   recordRangeEnd,
   recordRangeStart,
@@ -23,10 +23,10 @@ import {
 import {
   decodeDescriptor,
   encodeDescriptor,
-  memberOf,
-  nodeOf,
+  nodeIdOf,
+  toMemberId,
 } from '../../src/slot/model/replica-descriptor.js';
-import { keep, toKeyRecord } from '../../src/slot/state/pool/cached-record.js';
+import { toCompactRecord, toKeyRecord } from '../../src/slot/state/pool/cached-record.js';
 import { decodeMeta, decodeRecord, encodeMeta, encodeRecord } from '../../src/slot/state/record-codec.js';
 import { FormatError } from '../../src/util/bytes.js';
 
@@ -40,8 +40,8 @@ const timeMs = fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER });
 test('a record key gives its key and place back', () => {
   fc.assert(
     fc.property(stateId, key, (id, bytes) => {
-      const parsed = parseRecordKey(recordKey(id, placeOf(bytes), bytes));
-      assert.deepEqual(parsed, { key: bytes, place: placeOf(bytes) });
+      const parsed = parseRecordKey(recordKey(id, keyHashesOf(bytes), bytes));
+      assert.deepEqual(parsed, { key: bytes, hashes: keyHashesOf(bytes) });
     }),
   );
 });
@@ -50,10 +50,10 @@ test('engine order is hash order, then key order, and no engine key is a prefix 
   fc.assert(
     fc.property(stateId, key, key, fc.boolean(), (id, a, b, samePlace) => {
       fc.pre(!a.equals(b));
-      const placeA = placeOf(a);
-      const placeB = samePlace ? placeA : placeOf(b);
+      const placeA = keyHashesOf(a);
+      const placeB = samePlace ? placeA : keyHashesOf(b);
       const [left, right] = [recordKey(id, placeA, a), recordKey(id, placeB, b)];
-      const expected = Math.sign(positionOf(placeA) - positionOf(placeB)) || Buffer.compare(a, b);
+      const expected = Math.sign(hashPosition(placeA) - hashPosition(placeB)) || Buffer.compare(a, b);
       assert.equal(Buffer.compare(left, right), expected);
       assert.ok(!left.subarray(0, right.length).equals(right));
       assert.ok(!right.subarray(0, left.length).equals(left));
@@ -77,7 +77,7 @@ test('every key of a state lies in its ranges and in no other', () => {
     Buffer.compare(range.from, bytes) <= 0 && Buffer.compare(bytes, range.to) < 0;
   fc.assert(
     fc.property(stateId, key, timeMs, (id, bytes, at) => {
-      const record = recordKey(id, placeOf(bytes), bytes);
+      const record = recordKey(id, keyHashesOf(bytes), bytes);
       const expiry = expiryKey(id, at, bytes);
       const records = { from: recordRangeStart(id, 0), to: recordRangeEnd(id) };
       assert.deepEqual(
@@ -100,9 +100,9 @@ test('every key of a state lies in its ranges and in no other', () => {
 test('a range from a position begins at the first key that has it', () => {
   fc.assert(
     fc.property(key, key, (a, b) => {
-      const from = recordRangeStart(7, positionOf(placeOf(a)));
-      const inside = Buffer.compare(from, recordKey(7, placeOf(b), b)) <= 0;
-      assert.equal(inside, positionOf(placeOf(b)) >= positionOf(placeOf(a)));
+      const from = recordRangeStart(7, hashPosition(keyHashesOf(a)));
+      const inside = Buffer.compare(from, recordKey(7, keyHashesOf(b), b)) <= 0;
+      assert.equal(inside, hashPosition(keyHashesOf(b)) >= hashPosition(keyHashesOf(a)));
     }),
   );
 });
@@ -175,9 +175,9 @@ test('records come back as they were put', () => {
     fc.property(key, fc.option(timeMs, { nil: undefined }), (value, expireAtMs) => {
       const record = { kind: 'string' as const, value, expireAtMs };
       assert.deepEqual(decodeRecord(encodeRecord(record)), record);
-      assert.deepEqual(toKeyRecord(keep(record)), record);
+      assert.deepEqual(toKeyRecord(toCompactRecord(record)), record);
       assert.deepEqual(
-        encodeRecord(keep(record)),
+        encodeRecord(toCompactRecord(record)),
         encodeRecord(record),
         'what is kept is written as what was put',
       );
@@ -225,8 +225,8 @@ test('a birth comes back as it was written, and a member tells its node', () => 
     PLAIN,
   );
   fc.assert(fc.property(descriptor, (one) => assert.deepEqual(decodeDescriptor(encodeDescriptor(one)), one)));
-  assert.equal(nodeOf(memberOf(7, 3)), 7);
-  assert.notEqual(memberOf(7, 3), memberOf(7, 4));
+  assert.equal(nodeIdOf(toMemberId(7, 3)), 7);
+  assert.notEqual(toMemberId(7, 3), toMemberId(7, 4));
 });
 
 test('bytes of unknown origin are refused with FormatError and nothing else', () => {
@@ -267,8 +267,8 @@ test('bytes of unknown origin are refused with FormatError and nothing else', ()
         for (const one of [bytes, bytes.subarray(0, cut)]) {
           try {
             decode(one);
-          } catch (why) {
-            assert.ok(why instanceof FormatError, String(why));
+          } catch (error) {
+            assert.ok(error instanceof FormatError, String(error));
           }
         }
       }

@@ -11,11 +11,11 @@ import type { Home } from './home.js';
 /** Once all is written and what is gone was reclaimed, the engine holds the pages of living keys and nothing else. */
 export async function noLeftovers(home: Home): Promise<void> {
   // One may be under way, with less than is dirty now.
-  await home.bag.until(home.checkpointer.round());
+  await home.bag.until(home.checkpointer.runRound());
   const isUnsettled = (): boolean =>
-    home.state.dirtyBytes > 0 || home.state.hasUnwritten || home.state.pages.mayReclaim;
+    home.state.dirtyBytes > 0 || home.state.hasUnwritten || home.state.pages.mayHaveReclaimRows;
   for (let round = 0; round < 200 && isUnsettled(); round++) {
-    await home.bag.until(home.checkpointer.round());
+    await home.bag.until(home.checkpointer.runRound());
   }
   const rows = { records: 0, pages: 0, others: 0 };
   const reachable = new Map<string, number>();

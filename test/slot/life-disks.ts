@@ -45,7 +45,7 @@ export class LevelDisk implements GenerationDisk {
   private writing: Promise<void> = Promise.resolve();
 
   private constructor(
-    private readonly folder: string,
+    private readonly directory: string,
     private level: Engine,
   ) {}
 
@@ -64,8 +64,8 @@ export class LevelDisk implements GenerationDisk {
   }
 
   static async open(): Promise<LevelDisk> {
-    const folder = await mkdtemp(join(tmpdir(), 'talus-lives-'));
-    return new LevelDisk(folder, await openLevelEngine(join(folder, '0')));
+    const directory = await mkdtemp(join(tmpdir(), 'talus-lives-'));
+    return new LevelDisk(directory, await openLevelEngine(join(directory, '0')));
   }
 
   hold(): void {}
@@ -76,7 +76,7 @@ export class LevelDisk implements GenerationDisk {
   async end(random: Random): Promise<void> {
     // Else a write that is under way would come after the look at what is there.
     if (random.below(REAL_END_IN) > 0) return this.writing;
-    const [from, to] = [join(this.folder, `${this.number}`), join(this.folder, `${++this.number}`)];
+    const [from, to] = [join(this.directory, `${this.number}`), join(this.directory, `${++this.number}`)];
     await copyAtOneMoment(from, to);
     await this.level.close();
     this.level = await openLevelEngine(to);
@@ -85,7 +85,7 @@ export class LevelDisk implements GenerationDisk {
 
   async close(): Promise<void> {
     await this.level.close();
-    await rm(this.folder, { recursive: true });
+    await rm(this.directory, { recursive: true });
   }
 }
 

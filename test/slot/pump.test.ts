@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { SaveBatch } from '../../src/slot/async/save-batch.js';
-import { Pump } from '../../src/slot/raft-scheduler.js';
+import { RaftScheduler } from '../../src/slot/raft-scheduler.js';
 import type { Slot } from '../../src/slot/slot.js';
 import { VirtualClock } from '../pm/virtual-env.js';
 import { HandBinlog } from './group.js';
@@ -11,11 +11,11 @@ class Stand {
   readonly clock = new VirtualClock();
   readonly events: string[] = [];
   readonly binlog = new HandBinlog((what) => void this.events.push(what));
-  readonly pump = new Pump<string>(
+  readonly scheduler = new RaftScheduler<string>(
     this.clock.env(1).env,
     this.binlog,
     10,
-    (why) => void this.events.push(`fatal ${why}`),
+    (reason) => void this.events.push(`fatal ${reason}`),
     () => {},
   );
 
@@ -31,26 +31,26 @@ class Stand {
       proposeWaiting: () => void this.events.push(`${name} proposes`),
       tick: () => {},
       tickDueMs: 0,
-      isResting: false,
-      collect: (batch: SaveBatch) => {
+      isQuiesced: false,
+      handleReady: (batch: SaveBatch) => {
         const now = at++;
         const record = { kind: 'hardState', replicaId: 1, term: now, votedFor: 0, commit: 0 } as const;
         if (turns[now] === 'record') batch.records.push(record);
         if (turns[now] === 'unhurried') {
-          batch.addUnhurried([record]);
+          batch.addWithDeferredSync([record]);
           batch.afterWrite.push(() => void this.events.push(`${name} ${now} written`));
         }
         const after = turns[now] === 'message' ? batch.afterEarlier : batch.afterSave;
         if (turns[now] !== undefined) after.push(() => void this.events.push(`${name} ${now} let go`));
       },
     } as unknown as Slot<string>;
-    this.pump.add(script);
+    this.scheduler.add(script);
     return script;
   }
 
   async turn(...slots: readonly Slot<string>[]): Promise<string[]> {
     const from = this.events.length;
-    for (const slot of slots) this.pump.wake(slot);
+    for (const slot of slots) this.scheduler.wake(slot);
     for (let round = 0; round < 4; round++) await this.clock.pass(0);
     return this.events.slice(from);
   }
@@ -91,7 +91,7 @@ test('whom a message wakes has its turn before the call returns, and proposes in
   const slot = stand.slot('a', undefined, 'record', undefined);
   await stand.turn();
   const from = stand.events.length;
-  stand.pump.inOneTurn(() => stand.pump.wake(slot));
+  stand.scheduler.coalesce(() => stand.scheduler.wake(slot));
   assert.deepEqual(
     stand.events.slice(from),
     ['append hardState'],
@@ -100,7 +100,7 @@ test('whom a message wakes has its turn before the call returns, and proposes in
   assert.deepEqual(await stand.turn(), [], 'nobody proposes while the disk works');
   stand.binlog.flush();
   assert.deepEqual(await stand.turn(), ['a 1 let go', 'a proposes']);
-  stand.pump.inOneTurn(() => stand.pump.wake(slot));
+  stand.scheduler.coalesce(() => stand.scheduler.wake(slot));
   assert.deepEqual(
     await stand.turn(),
     ['a proposes'],
@@ -121,34 +121,34 @@ test('after a failed batch nothing is let go, also not what waited behind it', a
 test('a slot that was removed is driven no more', async () => {
   const stand = new Stand();
   const slot = stand.slot('a', 'record');
-  stand.pump.remove(slot);
+  stand.scheduler.remove(slot);
   assert.deepEqual(await stand.turn(slot), []);
 });
 
 test('slots that rest are not looked at every tick, and the clock of a woken one starts at once', async () => {
   const stand = new Stand();
-  let resting = true;
+  let quiesced = true;
   let looks = 0;
   const slot = {
     wantsToPropose: false,
     proposeWaiting: () => {},
-    collect: () => {},
+    handleReady: () => {},
     tick: () => void looks++,
     tickDueMs: 0,
-    get isResting() {
-      return resting;
+    get isQuiesced() {
+      return quiesced;
     },
   } as unknown as Slot<string>;
-  stand.pump.add(slot);
-  stand.pump.start();
+  stand.scheduler.add(slot);
+  stand.scheduler.start();
   await stand.clock.pass(1000);
   const atRest = looks;
   assert.ok(atRest <= 6, `${atRest} looks at a slot that rests`);
   await stand.clock.pass(10_000);
   assert.ok(looks > atRest, 'never looked at: keys that are due would stay');
-  resting = false;
+  quiesced = false;
   looks = 0;
-  stand.pump.wake(slot);
+  stand.scheduler.wake(slot);
   await stand.clock.pass(100);
   assert.ok(looks >= 9, `${looks} looks at one that waits for the clock`);
 });
@@ -180,14 +180,14 @@ test('slots that apply for long take turns of the event loop, in their order, an
   const deferred: (() => void)[] = [];
   const env = {
     ...new VirtualClock().env(1).env,
-    turnMs: () => turnMs,
+    loopIterationMs: () => turnMs,
     defer: (run: () => void) => void deferred.push(run),
   };
-  const pump = new Pump<string>(
+  const scheduler = new RaftScheduler<string>(
     env,
     new HandBinlog(() => {}),
     10,
-    (why) => assert.fail(String(why)),
+    (reason) => assert.fail(String(reason)),
     () => {},
   );
   const turns: string[][] = [];
@@ -197,17 +197,17 @@ test('slots that apply for long take turns of the event loop, in their order, an
       wantsToPropose: false,
       proposeWaiting: () => {},
       tickDueMs: 0,
-      isResting: false,
-      collect: () => {
-        if (left === 0 || !pump.mayApply(slot)) return;
+      isQuiesced: false,
+      handleReady: () => {
+        if (left === 0 || !scheduler.mayApply(slot)) return;
         turns.at(-1)!.push(name);
         turnMs += 10;
-        if (--left > 0) pump.wakeLast(slot);
+        if (--left > 0) scheduler.wakeLast(slot);
       },
     } as unknown as Slot<string>;
     return slot;
   });
-  for (const slot of slots) pump.add(slot);
+  for (const slot of slots) scheduler.add(slot);
   for (let turn = 0; turn < 6; turn++) {
     // Whatever else has used up the turn before.
     turnMs = 50;

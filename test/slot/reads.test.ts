@@ -10,7 +10,7 @@ const GET = { kind: 'lone', commands: [argv('get k')] } as const;
 class Stand extends StubSlot {
   readonly requests = this.admission.requests;
   private readonly reads = this.admission.reads;
-  readonly answers: string[] = [];
+  readonly replies: string[] = [];
   value = 'old';
   /** What happens while the read runs. */
   meanwhile = (): void => {};
@@ -22,24 +22,24 @@ class Stand extends StubSlot {
   };
 
   ask(): void {
-    this.admission.enter({
+    this.admission.enqueue({
       session: 's',
       kind: 'read',
-      here: false,
-      group: GET,
+      allowFollowerRead: false,
+      body: GET,
       deadlineMs: Number.POSITIVE_INFINITY,
-      done: (outcome) => void this.answers.push(outcome.kind === 'done' ? outcome.replies[0]! : outcome.kind),
+      done: (outcome) => void this.replies.push(outcome.kind === 'done' ? outcome.replies[0]! : outcome.kind),
     });
   }
 
   /** At once, or not at all. */
   now(): readonly string[] | undefined {
-    return this.reads.now(GET);
+    return this.reads.tryNow(GET);
   }
 
   indexKnown(context: number, leased: boolean): void {
-    this.requests.askFor(context);
-    this.requests.readIndexKnown(context, 0, leased);
+    this.requests.startReadIndexRound(context);
+    this.requests.onReadIndex(context, 0, leased);
     this.reads.serve(0);
   }
 }
@@ -48,7 +48,7 @@ test('a read by lease is answered when the lease still holds after it has run', 
   const stand = new Stand();
   stand.ask();
   stand.indexKnown(1, true);
-  assert.deepEqual(stand.answers, ['old']);
+  assert.deepEqual(stand.replies, ['old']);
 });
 
 test('a read that outlasts the lease is answered once this member is known to have led all the while, and runs no second time', () => {
@@ -60,10 +60,10 @@ test('a read that outlasts the lease is answered once this member is known to ha
   };
   stand.ask();
   stand.indexKnown(1, true);
-  assert.deepEqual(stand.answers, []);
+  assert.deepEqual(stand.replies, []);
   assert.ok(stand.requests.wantsReadIndex);
   stand.indexKnown(2, false);
-  assert.deepEqual(stand.answers, ['old']);
+  assert.deepEqual(stand.replies, ['old']);
   assert.equal(runs, 1);
 });
 
@@ -74,9 +74,9 @@ test('what a read saw while others elected a leader and wrote is told to nobody'
   };
   stand.ask();
   stand.indexKnown(1, true);
-  stand.requests.refuseOpen();
+  stand.requests.rejectUnlogged();
   stand.indexKnown(2, false);
-  assert.deepEqual(stand.answers, ['refused']);
+  assert.deepEqual(stand.replies, ['refused']);
 });
 
 test('a read is answered at once by a lease that holds before and after it', () => {

@@ -1,12 +1,12 @@
 /** An engine with the pages of large keys that are gone, and a reclaimer over it. */
-import { type Reclaimable, Reclaimer } from '../../src/slot/checkpoint/page-gc.js';
+import { PageGc, type PageGcTarget } from '../../src/slot/checkpoint/page-gc.js';
 import { stateRange } from '../../src/slot/model/key-encoding.js';
 import { pageKey, reclaimKey } from '../../src/slot/model/page-keys.js';
-import { generationOfNumbers } from '../../src/slot/model/value-body.js';
+import { createGeneration } from '../../src/slot/model/value-body.js';
 import { PagePool } from '../../src/slot/state/pool/page-pool.js';
 import type { EngineWrite } from '../../src/storage/engine/engine.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
-import { allRows } from '../../src/storage/engine/rows.js';
+import { readAllRows } from '../../src/storage/engine/rows.js';
 
 /** More than one step removes. */
 export const PAGES = 1500;
@@ -16,8 +16,8 @@ export const range = (first: number, last: number): number[] =>
 
 export class Leftovers {
   readonly engine = new MemoryEngine();
-  readonly states: Reclaimable[] = [];
-  private readonly reclaimer = new Reclaimer(this.engine);
+  readonly states: PageGcTarget[] = [];
+  private readonly reclaimer = new PageGc(this.engine);
 
   async add(stateId: number, lives: number, pagesEach = PAGES): Promise<void> {
     this.states.push({ stateId, pages: new PagePool() });
@@ -29,7 +29,7 @@ export class Leftovers {
   }
 
   async putPages(stateId: number, index: number, pages: readonly number[]): Promise<void> {
-    const generation = generationOfNumbers(index, 0, 5);
+    const generation = createGeneration(index, 0, 5);
     const batch: EngineWrite[] = [
       { kind: 'put', key: reclaimKey(stateId, generation), value: Buffer.alloc(0) },
     ];
@@ -41,7 +41,7 @@ export class Leftovers {
   /** One that has time for so many steps; `onStep` hears of each before it is taken. */
   round(steps: number, onStep: () => void = () => {}): Promise<void> {
     let left = steps;
-    return this.reclaimer.round(this.states, async () => {
+    return this.reclaimer.runRound(this.states, async () => {
       onStep();
       return left-- > 0;
     });
@@ -55,6 +55,6 @@ export class Leftovers {
   }
 
   async rowsOf(stateId: number): Promise<number> {
-    return (await allRows(this.engine, stateRange(stateId))).length;
+    return (await readAllRows(this.engine, stateRange(stateId))).length;
   }
 }

@@ -1,7 +1,7 @@
 /** What large keys that are gone left behind: all of it goes, and no slot's leftovers keep another's waiting. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { generationOfNumbers } from '../../src/slot/model/value-body.js';
+import { createGeneration } from '../../src/slot/model/value-body.js';
 import { Leftovers, PAGES, range } from './reclaim-stage.js';
 
 test('a slot with much to reclaim does not keep the others waiting', async () => {
@@ -16,7 +16,7 @@ test('a slot with much to reclaim does not keep the others waiting', async () =>
   for (let round = 0; round < 60; round++) await leftovers.round(1);
   assert.equal(await leftovers.rowsOf(1), 0);
   assert.deepEqual(
-    leftovers.states.map(({ pages }) => pages.mayReclaim),
+    leftovers.states.map(({ pages }) => pages.mayHaveReclaimRows),
     [false, false, false],
   );
 });
@@ -62,10 +62,10 @@ test('what is left to remove shows from the end of a generation to the last of i
   await leftovers.add(1, 0);
   const { pages } = leftovers.states[0]!;
   const seen: boolean[] = [];
-  const look = (): number => seen.push(pages.mayHaveLeftovers);
+  const look = (): number => seen.push(pages.mayHaveGarbage);
   await leftovers.round(1);
   look();
-  pages.retire(generationOfNumbers(1, 0, 5));
+  pages.retire(createGeneration(1, 0, 5));
   look();
   pages.freeze();
   look();

@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { type TakenRead, TakenWrite } from '../../src/slot/requests/pending-request.js';
+import { type PendingRead, PendingWrite } from '../../src/slot/requests/pending-request.js';
 import type { Outcome } from '../../src/slot/requests/request.js';
 import { StubSlot } from './stub-slot.js';
 import { argv } from './tiny-machine.js';
 
 /** Requests by name, with the answers in the order in which they came. */
 class Bench {
-  readonly answers: string[] = [];
+  readonly replies: string[] = [];
   readonly slot = new StubSlot();
   readonly requests = this.slot.admission.requests;
   private nextIndex = 1;
@@ -17,7 +17,7 @@ class Bench {
 
   constructor() {
     this.slot.wakeToPropose = () => {
-      if (!this.isAsking) this.answers.push('let in');
+      if (!this.isAsking) this.replies.push('let in');
     };
   }
 
@@ -42,7 +42,7 @@ class Bench {
   /** All that waits becomes one entry; its index. */
   append(term = 1, index = this.nextIndex): number {
     this.nextIndex = index + 1;
-    this.requests.appended(
+    this.requests.onAppended(
       index,
       term,
       this.requests.takeQueued(() => true),
@@ -51,7 +51,7 @@ class Bench {
   }
 
   apply(index: number, term = 1, replies = 10): void {
-    this.requests.applied(
+    this.requests.onApplied(
       index,
       term,
       Array.from({ length: replies }, (_, i) => [`reply ${i}`]),
@@ -60,11 +60,11 @@ class Bench {
 
   /** Confirms the reads that have arrived, at `index`. */
   confirm(index: number, context = 1): void {
-    this.requests.askFor(context);
-    this.requests.readIndexKnown(context, index, false);
+    this.requests.startReadIndexRound(context);
+    this.requests.onReadIndex(context, index, false);
   }
 
-  runnable(applied: number, stampMs = 0): TakenRead<string>[] {
+  runnable(applied: number, stampMs = 0): PendingRead<string>[] {
     return this.requests.takeRunnable(applied, stampMs);
   }
 
@@ -74,21 +74,21 @@ class Bench {
   }
 
   private ask(kind: 'read' | 'write', line: string, name: string, session: string, deadlineMs: number): void {
-    const done = (outcome: Outcome<string>): void => void this.answers.push(`${name} ${words(outcome)}`);
-    const group = { kind: 'lone', commands: [argv(line)] } as const;
+    const done = (outcome: Outcome<string>): void => void this.replies.push(`${name} ${words(outcome)}`);
+    const body = { kind: 'lone', commands: [argv(line)] } as const;
     this.isAsking = true;
-    this.slot.admission.execute({ session, kind, here: false, group, deadlineMs, done }, 0);
+    this.slot.admission.execute({ session, kind, allowFollowerRead: false, body, deadlineMs, done }, 0);
     this.isAsking = false;
   }
 }
 
-function openBefore(write: TakenWrite<string>): readonly TakenRead<string>[] {
-  return write.lane.openBefore(write);
+function openBefore(write: PendingWrite<string>): readonly PendingRead<string>[] {
+  return write.sessionOrder.pendingReadsBefore(write);
 }
 
 function words(outcome: Outcome<string>): string {
   if (outcome.kind === 'done') return outcome.replies.join();
-  return outcome.kind === 'refused' ? outcome.why : 'unknown';
+  return outcome.kind === 'refused' ? outcome.reason : 'unknown';
 }
 
 test("a read runs after its session's earlier writes, whatever the read index says", () => {
@@ -98,10 +98,10 @@ test("a read runs after its session's earlier writes, whatever the read index sa
   const index = bench.append();
   bench.confirm(0);
   bench.serve(0);
-  assert.deepEqual(bench.answers, []);
+  assert.deepEqual(bench.replies, []);
   bench.apply(index);
   bench.serve(index);
-  assert.deepEqual(bench.answers, ['w reply 0', 'r read']);
+  assert.deepEqual(bench.replies, ['w reply 0', 'r read']);
 });
 
 test('a write waits for no earlier read of its session: those that are open when it is applied run before it', () => {
@@ -121,7 +121,7 @@ test('a write waits for no earlier read of its session: those that are open when
   bench.confirm(0);
   bench.apply(index);
   bench.serve(index);
-  assert.deepEqual(bench.answers, [
+  assert.deepEqual(bench.replies, [
     'between at its place',
     'first reply 0',
     'second reply 1',
@@ -138,17 +138,17 @@ test('a write waits for a read of the whole slot, and for one that waits for the
   assert.equal(bench.requests.queuedCount, 1);
   bench.confirm(0);
   bench.serve(0);
-  assert.deepEqual(bench.answers, ['scan read', 'let in']);
+  assert.deepEqual(bench.replies, ['scan read', 'let in']);
   bench.read('cold', 'third');
   bench.confirm(0, 2);
   const [cold] = bench.runnable(0);
-  bench.requests.loading(cold!);
+  bench.requests.markLoading(cold!);
   bench.write('behind', 'third');
   assert.equal(bench.requests.queuedCount, 2);
-  bench.requests.runAgain(cold!);
+  bench.requests.retryRead(cold!);
   bench.serve(0);
   assert.equal(bench.requests.queuedCount, 3);
-  assert.deepEqual(bench.answers.slice(2), ['cold read', 'let in']);
+  assert.deepEqual(bench.replies.slice(2), ['cold read', 'let in']);
 });
 
 test('who waits in a queue that moves hears nothing of time-outs, but not for ever', () => {
@@ -159,14 +159,14 @@ test('who waits in a queue that moves hears nothing of time-outs, but not for ev
   bench.slot.nowMs = 90;
   bench.apply(1);
   bench.requests.expire(100);
-  assert.deepEqual(bench.answers, ['first reply 0']);
+  assert.deepEqual(bench.replies, ['first reply 0']);
   assert.equal(bench.requests.nextDeadlineMs, 190, 'a whole time-out after something was last done');
   bench.requests.expire(190);
-  assert.deepEqual(bench.answers, ['first reply 0', 'second timeout']);
+  assert.deepEqual(bench.replies, ['first reply 0', 'second timeout']);
   bench.write('third', 'b', 1000);
-  for (bench.slot.nowMs = 1000; bench.answers.length === 2; bench.slot.nowMs += 100) {
+  for (bench.slot.nowMs = 1000; bench.replies.length === 2; bench.slot.nowMs += 100) {
     assert.ok(bench.slot.nowMs < 1_000_000);
-    bench.requests.madeProgress();
+    bench.requests.recordProgress();
     bench.requests.expire(bench.slot.nowMs);
   }
 });
@@ -183,9 +183,9 @@ test('one round confirms all reads that came before it, and none that came after
   const bench = new Bench();
   bench.read('a', 'a');
   bench.read('b', 'b');
-  bench.requests.askFor(1);
+  bench.requests.startReadIndexRound(1);
   bench.read('late', 'c');
-  bench.requests.readIndexKnown(1, 0, false);
+  bench.requests.onReadIndex(1, 0, false);
   assert.equal(bench.runnable(0).length, 2);
   assert.ok(bench.requests.wantsReadIndex);
 });
@@ -196,7 +196,7 @@ test('a read that met a newly dead key runs again only after an entry stamped th
   bench.confirm(0);
   const [read] = bench.runnable(0);
   read!.untilStampMs = 500;
-  bench.requests.runAgain(read!);
+  bench.requests.retryRead(read!);
   assert.equal(bench.runnable(0, 499).length, 0);
   assert.equal(bench.runnable(0, 500).length, 1);
 });
@@ -207,15 +207,15 @@ test('with leadership lost, what is in no entry is refused, and what is in one w
   const index = bench.append();
   bench.write('waiting');
   bench.read('asking', 'a');
-  bench.requests.askFor(1);
+  bench.requests.startReadIndexRound(1);
   bench.read('arrived', 'b');
   bench.scan('scan', 'b');
   bench.write('held', 'b');
-  bench.requests.refuseOpen();
-  const refused = ['waiting', 'arrived', 'scan', 'asking', 'held'].map((name) => `${name} notLeader`);
-  assert.deepEqual(bench.answers, refused);
+  bench.requests.rejectUnlogged();
+  const rejected = ['waiting', 'arrived', 'scan', 'asking', 'held'].map((name) => `${name} notLeader`);
+  assert.deepEqual(bench.replies, rejected);
   bench.apply(index);
-  assert.equal(bench.answers.at(-1), 'pending reply 0');
+  assert.equal(bench.replies.at(-1), 'pending reply 0');
   assert.equal(bench.requests.outstanding, 0);
 });
 
@@ -224,19 +224,19 @@ test("another term's entry at the index tells that ours was lost: unknown, never
   bench.write('w');
   const index = bench.append(1);
   bench.apply(index, 2, 0);
-  assert.deepEqual(bench.answers, ['w unknown']);
+  assert.deepEqual(bench.replies, ['w unknown']);
 });
 
 test('an index used again after the tail was cut off answers who waited there', () => {
   const bench = new Bench();
   bench.write('old');
   bench.append(1, 5);
-  bench.requests.refuseOpen();
+  bench.requests.rejectUnlogged();
   bench.write('new');
   bench.append(3, 5);
-  assert.deepEqual(bench.answers, ['old unknown']);
+  assert.deepEqual(bench.replies, ['old unknown']);
   bench.apply(5, 3);
-  assert.deepEqual(bench.answers, ['old unknown', 'new reply 0']);
+  assert.deepEqual(bench.replies, ['old unknown', 'new reply 0']);
   assert.equal(bench.requests.outstanding, 0);
 });
 
@@ -251,25 +251,32 @@ test('entries that an earlier term left behind a new one are decided by their ow
   bench.apply(9, 1);
   bench.apply(9, 1);
   bench.apply(11, 1);
-  assert.deepEqual(bench.answers, ['old 9 reply 0'], 'an entry is taken once, from wherever it stands');
-  bench.requests.passed(11);
-  assert.deepEqual(bench.answers.slice(1), ['new unknown', 'old 8 unknown', 'old 10 unknown']);
+  assert.deepEqual(bench.replies, ['old 9 reply 0'], 'an entry is taken once, from wherever it stands');
+  bench.requests.abandonUpTo(11);
+  assert.deepEqual(bench.replies.slice(1), ['new unknown', 'old 8 unknown', 'old 10 unknown']);
   assert.equal(bench.requests.outstanding, 1, 'a snapshot passes all up to its index, and no other');
 });
 
 test('an answer that contradicts the log, or a second one, stops the process before a client gets it', () => {
-  const answers: string[] = [];
-  const group = { kind: 'lone', commands: [] } as const;
-  const done = (outcome: Outcome<string>): void => void answers.push(words(outcome));
-  const write = new TakenWrite({ session: 's', kind: 'write', here: false, group, deadlineMs: 0, done });
-  assert.throws(() => write.moveTo('logged'), /skips a state .*"arrived".*"logged"/);
-  write.moveTo('queued');
-  assert.throws(() => write.answer({ kind: 'unknown' }), /contradicts the log/);
-  write.moveTo('logged');
-  assert.throws(() => write.answer({ kind: 'refused', why: 'timeout' }), /contradicts the log/);
-  write.answer({ kind: 'unknown' });
-  assert.throws(() => write.answer({ kind: 'done', replies: [] }), /skips a state/);
-  assert.deepEqual(answers, ['unknown']);
+  const replies: string[] = [];
+  const body = { kind: 'lone', commands: [] } as const;
+  const done = (outcome: Outcome<string>): void => void replies.push(words(outcome));
+  const write = new PendingWrite({
+    session: 's',
+    kind: 'write',
+    allowFollowerRead: false,
+    body,
+    deadlineMs: 0,
+    done,
+  });
+  assert.throws(() => write.transitionTo('logged'), /skips a state .*"arrived".*"logged"/);
+  write.transitionTo('queued');
+  assert.throws(() => write.complete({ kind: 'unknown' }), /contradicts the log/);
+  write.transitionTo('logged');
+  assert.throws(() => write.complete({ kind: 'refused', reason: 'timeout' }), /contradicts the log/);
+  write.complete({ kind: 'unknown' });
+  assert.throws(() => write.complete({ kind: 'done', replies: [] }), /skips a state/);
+  assert.deepEqual(replies, ['unknown']);
 });
 
 test('past the deadline: refused where nothing was appended, unknown where it was', () => {
@@ -280,15 +287,15 @@ test('past the deadline: refused where nothing was appended, unknown where it wa
   bench.read('asking', 'c', 10);
   bench.write('in time', 'd', 20);
   bench.requests.expire(10);
-  assert.deepEqual(bench.answers, ['waiting timeout', 'pending unknown', 'asking timeout']);
+  assert.deepEqual(bench.replies, ['waiting timeout', 'pending unknown', 'asking timeout']);
   // The late reply is no second answer, yet the session's order knows that the write has ended.
   bench.read('after', 'a');
   bench.confirm(index);
   bench.serve(index);
-  assert.equal(bench.answers.length, 3);
+  assert.equal(bench.replies.length, 3);
   bench.apply(index);
   bench.serve(index);
-  assert.deepEqual(bench.answers.slice(3), ['after read']);
+  assert.deepEqual(bench.replies.slice(3), ['after read']);
 });
 
 test('a replica that closes answers all, also those that nobody will hear of again', () => {
@@ -300,8 +307,8 @@ test('a replica that closes answers all, also those that nobody will hear of aga
   const [loading] = bench.runnable(0);
   bench.write('waiting', 'c');
   bench.close();
-  bench.requests.runAgain(loading!);
-  assert.deepEqual(bench.answers, ['waiting notLeader', 'pending unknown', 'loading notLeader']);
+  bench.requests.retryRead(loading!);
+  assert.deepEqual(bench.replies, ['waiting notLeader', 'pending unknown', 'loading notLeader']);
   assert.equal(bench.requests.outstanding, 0);
 });
 
@@ -335,13 +342,13 @@ test('whatever happens, each request is answered once, and each session in an or
         if (kind === 'expire') bench.requests.expire(at);
         if (kind === 'lose') {
           term++;
-          bench.requests.refuseOpen();
+          bench.requests.rejectUnlogged();
         }
       });
       bench.close();
-      bench.answers.splice(0, bench.answers.length, ...bench.answers.filter((answer) => answer !== 'let in'));
-      assert.equal(bench.answers.length, taken);
-      assert.equal(new Set(bench.answers.map((answer) => answer.split(' ')[0])).size, taken);
+      bench.replies.splice(0, bench.replies.length, ...bench.replies.filter((reply) => reply !== 'let in'));
+      assert.equal(bench.replies.length, taken);
+      assert.equal(new Set(bench.replies.map((reply) => reply.split(' ')[0])).size, taken);
       assert.equal(bench.requests.outstanding, 0);
     }),
   );

@@ -19,9 +19,9 @@ test('a group elects, writes, reads, and its replicas hold the same', async () =
   group.ask(leader, 'write', 'set a 1');
   group.ask(leader, 'read', 'get a');
   await group.clock.pass(300);
-  assert.deepEqual(group.answers, ['set a 1 -> ok', 'get a -> 1@never']);
+  assert.deepEqual(group.replies, ['set a 1 -> ok', 'get a -> 1@never']);
   for (const { slot } of group.members)
-    assert.deepEqual([slot.appliedTo, slot.state.keys], [leader.slot.appliedTo, 1]);
+    assert.deepEqual([slot.appliedPosition, slot.state.keys], [leader.slot.appliedPosition, 1]);
 });
 
 test('what arrives while a batch is on its way to the disk goes as one entry after it', async () => {
@@ -34,14 +34,14 @@ test('what arrives while a batch is on its way to the disk goes as one entry aft
     group.ask(leader, 'write', `set ${key} 1`, { session: key });
     await group.settle();
   }
-  assert.deepEqual(group.answers, []);
+  assert.deepEqual(group.replies, []);
   leader.binlog.flush();
   await group.settle();
   leader.binlog.flush();
   await group.settle();
-  const sizes = commandEntries(leader).map(({ data }) => decodeEntry(data).groups.length);
+  const sizes = commandEntries(leader).map(({ data }) => decodeEntry(data).bodies.length);
   assert.deepEqual(sizes, [2, 3]);
-  assert.equal(group.answers.length, 5);
+  assert.equal(group.replies.length, 5);
 });
 
 test('a write that comes to a new leader before that may propose is answered as soon as it may', async () => {
@@ -49,11 +49,11 @@ test('a write that comes to a new leader before that may propose is answered as 
   const isLed = (): boolean => group.members.some(({ slot }) => slot.isLeader);
   for (let waitedMs = 0; waitedMs < 5000 && !isLed(); waitedMs++) await group.clock.pass(1);
   const { leader } = group;
-  assert.notEqual(leader.slot.appliedTo.term, leader.slot.status.term);
+  assert.notEqual(leader.slot.appliedPosition.term, leader.slot.status.term);
   group.ask(leader, 'write', 'set k 1');
   // A few ways there and back, and no heartbeat.
   await group.clock.pass(20);
-  assert.deepEqual(group.answers, ['set k 1 -> ok']);
+  assert.deepEqual(group.replies, ['set k 1 -> ok']);
 });
 
 test('nothing that depends on a record leaves before its batch is durable: votes and acknowledgements', async () => {
@@ -69,10 +69,10 @@ test('nothing that depends on a record leaves before its batch is durable: votes
     assert.ok(since.includes('append entries'), since.join());
     assert.ok(!since.includes('send appendReply'), since.join());
   });
-  assert.deepEqual(group.answers, []);
+  assert.deepEqual(group.replies, []);
   group.followers[0]!.binlog.flush();
   await group.clock.pass(20);
-  assert.deepEqual(group.answers, ['set a 1 -> ok']);
+  assert.deepEqual(group.replies, ['set a 1 -> ok']);
   // A vote, too: a deposed quorum must not hear of one that the disk would deny.
   group.isolate(leader);
   const voters = group.members.filter(({ id }) => id !== leader.id);
@@ -93,10 +93,10 @@ test("the leader's own disk counts like any other: alone with its fsync pending,
   leader.binlog.prompt = false;
   group.ask(leader, 'write', 'set a 1');
   await group.clock.pass(500);
-  assert.deepEqual(group.answers, []);
+  assert.deepEqual(group.replies, []);
   leader.binlog.flush();
   await group.settle();
-  assert.deepEqual(group.answers, ['set a 1 -> ok']);
+  assert.deepEqual(group.replies, ['set a 1 -> ok']);
 });
 
 test('after a failed write to the log nothing leaves any more', async () => {
@@ -128,13 +128,13 @@ test('a leader cut off refuses what was in no entry and calls the rest unknown o
   group.ask(old, 'write', 'set refused 1');
   group.ask(next, 'write', 'set kept 1');
   await group.clock.pass(200);
-  assert.deepEqual(group.answers, ['set refused 1 -> notLeader', 'set kept 1 -> ok']);
+  assert.deepEqual(group.replies, ['set refused 1 -> notLeader', 'set kept 1 -> ok']);
   group.heal();
   await group.clock.pass(3000);
-  assert.equal(group.answers[2], 'set lost 1 -> unknown');
+  assert.equal(group.replies[2], 'set lost 1 -> unknown');
   group.ask(group.leader, 'read', 'get lost');
   await group.clock.pass(500);
-  assert.equal(group.answers[3], 'get lost -> (none)');
+  assert.equal(group.replies[3], 'get lost -> (none)');
 });
 
 test('a cut off leader answers no read once its lease is over', async () => {
@@ -144,7 +144,7 @@ test('a cut off leader answers no read once its lease is over', async () => {
   await group.clock.pass(400);
   group.ask(old, 'read', 'get a', { forMs: 60_000 });
   await group.clock.pass(6000);
-  assert.deepEqual(group.answers, ['get a -> notLeader']);
+  assert.deepEqual(group.replies, ['get a -> notLeader']);
 });
 
 test('a request for another term of this leader is refused at once', async () => {
@@ -154,7 +154,7 @@ test('a request for another term of this leader is refused at once', async () =>
   group.ask(leader, 'write', 'set a 1', { term: term + 1 });
   group.ask(leader, 'write', 'set b 1', { term });
   await group.settle();
-  assert.deepEqual(group.answers, ['set a 1 -> notLeader', 'set b 1 -> ok']);
+  assert.deepEqual(group.replies, ['set a 1 -> notLeader', 'set b 1 -> ok']);
 });
 
 test('the bounds answer: too many, no disk, too large; and a large command spoils no neighbour', async () => {
@@ -170,37 +170,37 @@ test('the bounds answer: too many, no disk, too large; and a large command spoil
   leader.binlog.prompt = true;
   leader.binlog.flush();
   await group.settle();
-  assert.deepEqual([...group.answers].sort(), [
+  assert.deepEqual([...group.replies].sort(), [
     'set after 1 -> ok',
     'set big xxxx... -> ok',
     'set first 1 -> ok',
     'set huge xxx... -> tooLarge',
     'set small 1 -> ok',
   ]);
-  group.answers.length = 0;
+  group.replies.length = 0;
   leader.gauges.diskLow = true;
   group.ask(leader, 'write', 'set a 1');
   group.ask(leader, 'read', 'get small');
   await group.settle();
-  assert.deepEqual(group.answers, ['set a 1 -> diskFull', 'get small -> 1@never']);
+  assert.deepEqual(group.replies, ['set a 1 -> diskFull', 'get small -> 1@never']);
 });
 
 test('a replica that meets an entry of a newer version stops, and applies nothing more', async () => {
   const group = new Group(1);
   const leader = await group.elect();
-  const entry = { timeMs: 1, seedHigh: 0, seedLow: 0, groups: [] };
+  const entry = { timeMs: 1, seedHigh: 0, seedLow: 0, bodies: [] };
   const { raft } = leader.slot;
-  raft.propose(encodeEntry({ ...entry, rules: FEATURE_LEVEL + 1 }), group.nowMs);
+  raft.propose(encodeEntry({ ...entry, featureLevel: FEATURE_LEVEL + 1 }), group.nowMs);
   leader.slot.wake();
   await group.settle();
-  const applied = leader.slot.appliedTo.index;
+  const applied = leader.slot.appliedPosition.index;
   assert.match(
     leader.fatal.join(),
     /feature level \d+, this build knows \d+: start this node with the newer/,
   );
   group.ask(leader, 'write', 'set a 1');
   await group.settle();
-  assert.deepEqual([leader.slot.appliedTo.index, group.answers], [applied, []]);
+  assert.deepEqual([leader.slot.appliedPosition.index, group.replies], [applied, []]);
 });
 
 test('requests beyond the bound are refused as busy, and only those', async () => {
@@ -208,11 +208,11 @@ test('requests beyond the bound are refused as busy, and only those', async () =
   const leader = await group.elect();
   leader.binlog.prompt = false;
   for (const key of ['a', 'b', 'c', 'd']) group.ask(leader, 'write', `set ${key} 1`, { session: key });
-  assert.deepEqual(group.answers, ['set d 1 -> busy']);
+  assert.deepEqual(group.replies, ['set d 1 -> busy']);
   await group.settle();
   leader.binlog.flush();
   await group.settle();
-  assert.equal(group.answers.length, 4);
+  assert.equal(group.replies.length, 4);
 });
 
 test('a deadline passes: unknown if it was appended', async () => {
@@ -221,7 +221,7 @@ test('a deadline passes: unknown if it was appended', async () => {
   leader.binlog.prompt = false;
   group.ask(leader, 'write', 'set a 1', { forMs: 100 });
   await group.clock.pass(200);
-  assert.deepEqual(group.answers, ['set a 1 -> unknown']);
+  assert.deepEqual(group.replies, ['set a 1 -> unknown']);
   leader.binlog.flush();
   await group.settle();
   assert.equal(leader.slot.state.keys, 1);
@@ -238,7 +238,7 @@ test('keys die by the log, without traffic, on all replicas alike', async () => 
   for (const { slot } of group.members) assert.equal(slot.state.keys, 1);
   await group.clock.pass(1500);
   for (const { slot } of group.members)
-    assert.deepEqual([slot.state.keys, slot.appliedTo], [0, leader.slot.appliedTo]);
+    assert.deepEqual([slot.state.keys, slot.appliedPosition], [0, leader.slot.appliedPosition]);
 });
 
 test('keys that die together are removed while somebody writes all the time, more than the writes could', async () => {
@@ -271,21 +271,21 @@ test('a read that finds a key dead waits for the entry that says so', async () =
   group.ask(leader, 'write', 'set a 1');
   group.ask(leader, 'write', `expire a ${atMs}`);
   await group.clock.pass(45);
-  group.answers.length = 0;
-  const before = leader.slot.appliedTo.index;
+  group.replies.length = 0;
+  const before = leader.slot.appliedPosition.index;
   await group.clock.pass(3);
   for (const { binlog } of group.followers) binlog.prompt = false;
   await group.clock.pass(4);
   group.ask(leader, 'read', 'get a');
   await group.clock.pass(100);
-  assert.deepEqual(group.answers, []);
+  assert.deepEqual(group.replies, []);
   for (const { binlog } of group.followers) {
     binlog.prompt = true;
     binlog.flush();
   }
   await group.clock.pass(100);
-  assert.deepEqual(group.answers, ['get a -> (none)']);
-  assert.ok(leader.slot.appliedTo.index > before);
+  assert.deepEqual(group.replies, ['get a -> (none)']);
+  assert.ok(leader.slot.appliedPosition.index > before);
 });
 
 test('no read runs while a slot hands keys over: it would find nothing of them', async () => {
@@ -294,14 +294,14 @@ test('no read runs while a slot hands keys over: it would find nothing of them',
   const { state } = leader.slot;
   group.ask(leader, 'write', 'set a 1');
   await group.clock.pass(10);
-  state.own.newSlot = { groupId: 9, interval: { from: 1, to: 2 }, keys: 0, members: [] };
+  state.ownership.newSlot = { groupId: 9, interval: { from: 1, to: 2 }, keys: 0, members: [] };
   group.ask(leader, 'read', 'get a');
   await group.clock.pass(100);
-  assert.deepEqual(group.answers, ['set a 1 -> ok']);
-  state.own.newSlot = undefined;
+  assert.deepEqual(group.replies, ['set a 1 -> ok']);
+  state.ownership.newSlot = undefined;
   leader.slot.wake();
   await group.clock.pass(10);
-  assert.deepEqual(group.answers.slice(1), ['get a -> 1@never']);
+  assert.deepEqual(group.replies.slice(1), ['get a -> 1@never']);
 });
 
 test('held back applying stops between entries and goes on', async () => {
@@ -310,10 +310,10 @@ test('held back applying stops between entries and goes on', async () => {
   leader.gauges.applyHeld = true;
   group.ask(leader, 'write', 'set a 1');
   await group.clock.pass(100);
-  assert.deepEqual(group.answers, []);
+  assert.deepEqual(group.replies, []);
   leader.gauges.applyHeld = false;
   await group.clock.pass(200);
-  assert.deepEqual(group.answers, ['set a 1 -> ok']);
+  assert.deepEqual(group.replies, ['set a 1 -> ok']);
 });
 
 test('a checkpoint takes the slot between entries, frees the log beyond its tail, and the pool keeps its bound under reads alone', async () => {
@@ -326,15 +326,15 @@ test('a checkpoint takes the slot between entries, frees the log beyond its tail
     if (key % 50 === 0) await group.settle();
   }
   await group.settle();
-  await group.clock.settle(leader.checkpointer.round());
+  await group.clock.settle(leader.checkpointer.runRound());
   assert.ok(leader.binlog.released > 0);
-  assert.ok(leader.binlog.released <= leader.slot.appliedTo.index);
+  assert.ok(leader.binlog.released <= leader.slot.appliedPosition.index);
   for (let key = 0; key < 200; key++) {
     group.ask(leader, 'read', `get k${key}`, { session: `r${key}` });
     await group.settle();
   }
   assert.equal(
-    group.answers.filter((answer) => answer.startsWith('get') && answer.endsWith('@never')).length,
+    group.replies.filter((reply) => reply.startsWith('get') && reply.endsWith('@never')).length,
     200,
   );
   assert.ok(leader.slot.state.poolBytes < settings.poolBytes + 5000, `${leader.slot.state.poolBytes}`);
@@ -350,7 +350,7 @@ test('a slot that is closed answers everyone', async () => {
   group.ask(leader, 'read', 'get c', { session: 'c' });
   leader.slot.close();
   group.ask(leader, 'write', 'set d 1', { session: 'd' });
-  assert.deepEqual([...group.answers].sort(), [
+  assert.deepEqual([...group.replies].sort(), [
     'get c -> notLeader',
     'set a 1 -> unknown',
     'set b 1 -> notLeader',
@@ -364,16 +364,16 @@ test('leadership handed over: refused or done, and the successor has it all', as
   const target = group.followers[0]!;
   for (let key = 0; key < 5; key++) group.ask(leader, 'write', `set k${key} 1`, { session: `${key}` });
   await group.settle();
-  assert.ok(leader.slot.transferTo(target.id));
+  assert.ok(leader.slot.transferLeadershipTo(target.id));
   for (let key = 5; key < 10; key++) group.ask(leader, 'write', `set k${key} 1`, { session: `${key}` });
   await group.clock.pass(1500);
   assert.equal(group.leader, target);
-  assert.equal(group.answers.length, 10);
-  const done = group.answers.filter((answer) => answer.endsWith('ok')).length;
+  assert.equal(group.replies.length, 10);
+  const done = group.replies.filter((reply) => reply.endsWith('ok')).length;
   assert.equal(target.slot.state.keys, done);
   assert.ok(
-    group.answers.every((answer) => /ok|notLeader/.test(answer)),
-    group.answers.join(),
+    group.replies.every((reply) => /ok|notLeader/.test(reply)),
+    group.replies.join(),
   );
 });
 
@@ -382,12 +382,12 @@ test('a follower serves a read that is meant for it, from what was committed whe
   const leader = await group.elect();
   const [follower] = group.followers;
   group.ask(leader, 'write', 'set a 1');
-  while (group.answers.length === 0) await group.clock.pass(1);
+  while (group.replies.length === 0) await group.clock.pass(1);
   group.ask(follower!, 'read', 'get a', { here: true });
   group.ask(follower!, 'read', 'get a');
   group.ask(follower!, 'write', 'set a 2', { here: true });
   await group.clock.pass(300);
-  assert.deepEqual(group.answers.sort(), [
+  assert.deepEqual(group.replies.sort(), [
     'get a -> 1@never',
     'get a -> notLeader',
     'set a 1 -> ok',
@@ -405,7 +405,7 @@ test('a follower that hears no leader refuses the read instead of answering what
   group.ask(leader, 'write', 'set a 2');
   group.ask(follower!, 'read', 'get a', { here: true });
   await group.clock.pass(4000);
-  assert.deepEqual(group.answers, ['set a 1 -> ok', 'set a 2 -> ok', 'get a -> notLeader']);
+  assert.deepEqual(group.replies, ['set a 1 -> ok', 'set a 2 -> ok', 'get a -> notLeader']);
 });
 
 test('a follower does not judge by its own clock that a key is dead: only the leader can log it', async () => {
@@ -420,5 +420,5 @@ test('a follower does not judge by its own clock that a key is dead: only the le
   const [follower] = group.followers;
   group.ask(follower!, 'read', 'get a', { here: true });
   await group.clock.pass(50);
-  assert.equal(group.answers.at(-1), 'get a -> notLeader');
+  assert.equal(group.replies.at(-1), 'get a -> notLeader');
 });

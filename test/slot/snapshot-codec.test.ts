@@ -11,7 +11,7 @@ import {
   type SnapshotAck,
   type SnapshotMessage,
 } from '../../src/slot/snapshot/codec.js';
-import { RowAssembler, RowCutter } from '../../src/slot/snapshot/row-stream.js';
+import { RowAssembler, RowChunker } from '../../src/slot/snapshot/row-stream.js';
 import { FormatError } from '../../src/util/bytes.js';
 
 const plain = { noNullPrototype: true } as const;
@@ -64,12 +64,15 @@ const message: fc.Arbitrary<SnapshotMessage> = fc.oneof(
 
 const ack: fc.Arbitrary<SnapshotAck> = fc.oneof(
   fc.record({ kind: fc.constant('written' as const), transferId, sequence: number }, plain),
-  fc.record({ kind: fc.constant('refused' as const), transferId, why: fc.string({ maxLength: 100 }) }, plain),
+  fc.record(
+    { kind: fc.constant('refused' as const), transferId, reason: fc.string({ maxLength: 100 }) },
+    plain,
+  ),
   fc.record({ kind: fc.constant('installed' as const), transferId }, plain),
   fc.record({ kind: fc.constant('busy' as const), transferId }, plain),
 );
 
-function decodesOrRefuses(decode: (bytes: Buffer) => unknown, input: Buffer): void {
+function decodesOrRejects(decode: (bytes: Buffer) => unknown, input: Buffer): void {
   try {
     decode(input);
   } catch (error) {
@@ -103,8 +106,8 @@ test('whatever is cut, changed or made up is decoded or refused', () => {
         const at = position % whole.length;
         const bent = cuts ? whole.subarray(0, at) : Buffer.from(whole);
         if (!cuts) bent[at] = byte;
-        decodesOrRefuses(decodeSnapshotMessage, bent);
-        decodesOrRefuses(decodeSnapshotAck, bent);
+        decodesOrRejects(decodeSnapshotMessage, bent);
+        decodesOrRejects(decodeSnapshotAck, bent);
       },
     ),
     { numRuns: 3000 },
@@ -112,8 +115,8 @@ test('whatever is cut, changed or made up is decoded or refused', () => {
   fc.assert(
     fc.property(fc.nat(4), bytes(60), (kind, noise) => {
       const made = Buffer.concat([Buffer.of(1, kind), noise]);
-      decodesOrRefuses(decodeSnapshotMessage, made);
-      decodesOrRefuses(decodeSnapshotAck, made);
+      decodesOrRejects(decodeSnapshotMessage, made);
+      decodesOrRejects(decodeSnapshotAck, made);
     }),
     { numRuns: 3000 },
   );
@@ -147,37 +150,37 @@ const row = fc.record(
 test('rows of any size are the same rows after any cutting', () => {
   fc.assert(
     fc.property(fc.array(row, { maxLength: 30 }), fc.integer({ min: 1, max: 400 }), (rows, chunkBytes) => {
-      const cutter = new RowCutter(chunkBytes);
+      const cutter = new RowChunker(chunkBytes);
       const chunks: Buffer[] = [];
       for (const each of rows) {
         cutter.add(each);
-        if (cutter.full) chunks.push(...cutter.take(false));
+        if (cutter.hasFullChunk) chunks.push(...cutter.takeChunks(false));
       }
-      chunks.push(...cutter.take(true));
+      chunks.push(...cutter.takeChunks(true));
       assert.ok(chunks.every((chunk, at) => chunk.length === chunkBytes || at === chunks.length - 1));
       const assembler = new RowAssembler();
       const found = chunks.flatMap((chunk) => assembler.add(chunk));
       assert.deepEqual(found, rows);
       assert.deepEqual([assembler.rows, assembler.checksum], [cutter.rows, cutter.checksum]);
-      assert.ok(assembler.whole);
+      assert.ok(assembler.isComplete);
     }),
     { numRuns: 500 },
   );
 });
 
 test('a row that is not there to its end is told by `whole`; one that cannot be is a FormatError', () => {
-  const cutter = new RowCutter(1000);
+  const cutter = new RowChunker(1000);
   cutter.add({ key: Buffer.from('key'), value: Buffer.from('value') });
-  const [stream] = cutter.take(true);
+  const [stream] = cutter.takeChunks(true);
   const short = new RowAssembler();
   assert.deepEqual(short.add(stream!.subarray(0, -1)), []);
-  assert.equal(short.whole, false);
+  assert.equal(short.isComplete, false);
   const absurd = Buffer.alloc(8, 0xff);
   assert.throws(() => new RowAssembler().add(absurd), FormatError);
   fc.assert(
     fc.property(fc.array(bytes(40), { maxLength: 5 }), (noise) => {
       const assembler = new RowAssembler();
-      decodesOrRefuses(() => noise.forEach((chunk) => void assembler.add(chunk)), Buffer.alloc(0));
+      decodesOrRejects(() => noise.forEach((chunk) => void assembler.add(chunk)), Buffer.alloc(0));
     }),
     { numRuns: 1000 },
   );

@@ -6,10 +6,10 @@ import { metaKey, nodeAreaRange, parseNodeKey, stateRange } from '../../src/slot
 import type { SnapshotAck, SnapshotMessage } from '../../src/slot/snapshot/codec.js';
 import type { InstallOutcome, ReceivedSnapshot } from '../../src/slot/snapshot/install.js';
 import { RECEIVED_CHUNKS_MAX, SnapshotReceiver } from '../../src/slot/snapshot/receiver.js';
-import { RowCutter } from '../../src/slot/snapshot/row-stream.js';
+import { RowChunker } from '../../src/slot/snapshot/row-stream.js';
 import type { EngineRange } from '../../src/storage/engine/engine.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
-import { allRows } from '../../src/storage/engine/rows.js';
+import { readAllRows } from '../../src/storage/engine/rows.js';
 import { VirtualClock } from '../pm/virtual-env.js';
 import { CHECKPOINT } from './home.js';
 
@@ -37,14 +37,16 @@ class Stand {
 
   constructor() {
     const { env } = this.clock.env(1);
-    this.checkpointer = new Checkpointer(env, this.engine, CHECKPOINT, 0, (why) => assert.fail(String(why)));
+    this.checkpointer = new Checkpointer(env, this.engine, CHECKPOINT, 0, (reason) =>
+      assert.fail(String(reason)),
+    );
     this.receiver = new SnapshotReceiver({
       env,
       engine: this.engine,
       checkpointer: this.checkpointer,
       silenceMs: SILENCE_MS,
       begin: { kind: 'begin', transferId, groupId: 1, from: 1, to: 2, term: 3, meta },
-      answer: (ack) => void this.acks.push(words(ack)),
+      sendAck: (ack) => void this.acks.push(words(ack)),
       diskLow: () => this.diskLow,
       install: async (snapshot) => {
         if (this.outcome === 'installed') this.installed.push(snapshot);
@@ -56,7 +58,7 @@ class Stand {
 
   async take(...messages: readonly SnapshotMessage[]): Promise<void> {
     for (const message of messages) {
-      this.receiver.take(message);
+      this.receiver.onMessage(message);
       await this.clock.pass(0);
     }
   }
@@ -67,13 +69,13 @@ class Stand {
   }
 
   async rows(range: EngineRange): Promise<Buffer[]> {
-    return (await allRows(this.engine, range)).map(([key]) => key);
+    return (await readAllRows(this.engine, range)).map(([key]) => key);
   }
 
   /** What is left of a failed transfer goes with the next checkpoints, and all of it. */
   async assertNothingLeft(): Promise<void> {
     assert.equal(await this.over, false);
-    await this.clock.settle(this.checkpointer.round());
+    await this.clock.settle(this.checkpointer.runRound());
     assert.deepEqual(await this.rows(nodeAreaRange('garbage')), []);
     assert.deepEqual(await this.rows({ from: stateRange(1).from, to: stateRange(9).to }), []);
   }
@@ -81,17 +83,17 @@ class Stand {
 
 function words(ack: SnapshotAck): string {
   if (ack.kind === 'written') return `written ${ack.sequence}`;
-  return ack.kind === 'refused' ? `refused: ${ack.why}` : ack.kind;
+  return ack.kind === 'refused' ? `refused: ${ack.reason}` : ack.kind;
 }
 
 function stream(): {
   readonly chunks: SnapshotMessage[];
   readonly end: Extract<SnapshotMessage, { kind: 'end' }>;
 } {
-  const cutter = new RowCutter(10);
+  const cutter = new RowChunker(10);
   for (const key of ['aaaaaaa', 'bbbbbbb'])
     cutter.add({ key: Buffer.from(key), value: Buffer.from(`of ${key}`) });
-  const chunks = [...cutter.take(true)].map((bytes, i): SnapshotMessage => {
+  const chunks = [...cutter.takeChunks(true)].map((bytes, i): SnapshotMessage => {
     return { kind: 'chunk', transferId, sequence: i + 1, bytes };
   });
   const { rows, checksum } = cutter;
@@ -109,7 +111,7 @@ test('its id is garbage on disk before the first row, rows come, the meta last; 
   assert.equal(stand.acks.at(-1), `written ${chunks.length}`);
   assert.equal((await stand.rows(stateRange(stateId))).length, 2);
   // Rounds of checkpoints meanwhile must leave it alone.
-  await stand.clock.settle(stand.checkpointer.round());
+  await stand.clock.settle(stand.checkpointer.runRound());
   assert.equal((await stand.rows(stateRange(stateId))).length, 2);
   await stand.take(end);
   assert.equal(await stand.over, true);
@@ -180,7 +182,7 @@ test('a sender that ignores its window is cut off', async () => {
   await stand.clock.pass(0);
   stand.stuck = true;
   for (let sequence = 1; sequence <= RECEIVED_CHUNKS_MAX + 1; sequence++) {
-    stand.receiver.take({ kind: 'chunk', transferId, sequence, bytes: Buffer.alloc(1) });
+    stand.receiver.onMessage({ kind: 'chunk', transferId, sequence, bytes: Buffer.alloc(1) });
   }
   assert.match(stand.acks.at(-1)!, /^refused: chunk/);
   stand.unstick();
@@ -247,7 +249,7 @@ test('what a closing node leaves to its next start survives the last checkpoint 
   const { chunks, end } = stream();
   await stand.take(...chunks, end);
   assert.equal(await stand.over, false);
-  await stand.clock.settle(stand.checkpointer.round());
+  await stand.clock.settle(stand.checkpointer.runRound());
   const [garbage] = await stand.rows(nodeAreaRange('garbage'));
   assert.equal((await stand.rows(stateRange(parseNodeKey(garbage!)))).length, 3);
 });

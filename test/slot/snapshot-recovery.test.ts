@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seededRandom } from '../../src/runtime/random.js';
-import { encodeMark } from '../../src/slot/checkpoint/state-switch.js';
+import { encodeSnapshotRecord } from '../../src/slot/checkpoint/state-switch.js';
 import {
+  type BinlogReplica,
   finishInstalls,
-  type MarkedReplica,
   readStoredStates,
-  storedStateOf,
+  resolveStoredState,
 } from '../../src/slot/checkpoint/stored-states.js';
-import { metaKey, nodeKey, placeOf, recordKey } from '../../src/slot/model/key-encoding.js';
+import { keyHashesOf, metaKey, nodeKey, recordKey } from '../../src/slot/model/key-encoding.js';
 import { encodeMeta, type StateMeta } from '../../src/slot/state/record-codec.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
 
@@ -20,8 +20,8 @@ function metaAt(appliedIndex: number, appliedTerm = 2): StateMeta {
   return { appliedIndex, appliedTerm, timeMs: 1, keys: 1, configuration };
 }
 
-function marked(index: number, stateId: number, term = 2): MarkedReplica {
-  return { replicaId: REPLICA, snapshot: { index, term, mark: encodeMark(stateId) } };
+function marked(index: number, stateId: number, term = 2): BinlogReplica {
+  return { replicaId: REPLICA, snapshot: { index, term, metadata: encodeSnapshotRecord(stateId) } };
 }
 
 /** States by id with their applied index; `pointed` is the replica's, the others are garbage. */
@@ -34,7 +34,7 @@ async function engineWith(states: Readonly<Record<number, number>>, pointed?: nu
     pointer.writeUInt32BE(stateId);
     await engine.write(
       [
-        { kind: 'put', key: recordKey(stateId, placeOf(key), key), value: Buffer.from('v') },
+        { kind: 'put', key: recordKey(stateId, keyHashesOf(key), key), value: Buffer.from('v') },
         { kind: 'put', key: metaKey(stateId), value: encodeMeta(metaAt(index)) },
         stateId === pointed
           ? { kind: 'put', key: nodeKey('state', REPLICA), value: pointer }
@@ -46,14 +46,18 @@ async function engineWith(states: Readonly<Record<number, number>>, pointed?: nu
   return engine;
 }
 
-async function restart(engine: MemoryEngine, replica: MarkedReplica) {
+async function restart(engine: MemoryEngine, replica: BinlogReplica) {
   const states = await readStoredStates(engine);
   const stored = await finishInstalls(engine, states, [replica]);
   const after = await readStoredStates(engine);
-  const named = storedStateOf(states, replica);
+  const named = resolveStoredState(states, replica);
   assert.deepEqual(stored.get(REPLICA), named, 'the binlog is replayed from the state that is opened');
   assert.deepEqual(after.byReplica.get(REPLICA), named, 'and the engine says so from now on');
-  return { stateId: named?.stateId, index: named?.meta.appliedIndex, garbage: [...after.unnamed.keys()] };
+  return {
+    stateId: named?.stateId,
+    index: named?.meta.appliedIndex,
+    garbage: [...after.unreferenced.keys()],
+  };
 }
 
 test('the mark is there, the pointer is not: it follows, and the old state is garbage', async () => {

@@ -8,7 +8,7 @@ import {
   decodeSnapshotMessage,
   encodeSnapshotAck,
 } from '../../src/slot/snapshot/codec.js';
-import { allRows } from '../../src/storage/engine/rows.js';
+import { readAllRows } from '../../src/storage/engine/rows.js';
 import { Group, type Member, SETTINGS, SNAPSHOT } from './group.js';
 
 /** Every entry goes as soon as it is in the engine. */
@@ -32,14 +32,14 @@ async function lagging(
   group.isolate(late);
   group.ask(leader, 'write', 'set k0 changed');
   await write(group, leader, 3, 20);
-  await group.clock.settle(leader.checkpointer.round());
-  assert.ok(leader.binlog.released > late.slot.appliedTo.index);
+  await group.clock.settle(leader.checkpointer.runRound());
+  assert.ok(leader.binlog.released > late.slot.appliedPosition.index);
   return { leader, late, other };
 }
 
 function assertSame(group: Group): void {
   const [first, ...others] = group.members.map(({ slot }) => [
-    slot.appliedTo,
+    slot.appliedPosition,
     slot.state.keys,
     slot.clock.lastStampMs,
   ]);
@@ -54,12 +54,12 @@ function installs(member: Member): number {
 /** A read as that member would answer it, were it leading. */
 async function readAt(group: Group, member: Member, key: string): Promise<string | undefined> {
   if (!member.slot.isLeader) {
-    assert.ok(group.leader.slot.transferTo(member.id));
+    assert.ok(group.leader.slot.transferLeadershipTo(member.id));
     await group.clock.pass(1500);
   }
   group.ask(member, 'read', `get ${key}`, { session: 'reader' });
   await group.clock.pass(300);
-  return group.answers.at(-1);
+  return group.replies.at(-1);
 }
 
 test('a follower that lags beyond the kept log gets the state, goes on from there, and can lead', async () => {
@@ -68,8 +68,8 @@ test('a follower that lags beyond the kept log gets the state, goes on from ther
   group.heal();
   await group.clock.pass(2000);
   assert.equal(installs(late), 1);
-  assert.equal(leader.snapshots.figures.sent, 1);
-  assert.equal(late.snapshots.figures.received, 1);
+  assert.equal(leader.snapshots.stats.sent, 1);
+  assert.equal(late.snapshots.stats.received, 1);
   assertSame(group);
   // No checkpoint has been made since: what the engine holds is what was received.
   assert.deepEqual(late.slot.stored, { stateId: late.slot.state.stateId, meta: late.slot.stored!.meta });
@@ -89,13 +89,13 @@ test('a replica born empty is brought up by a snapshot, although the log is whol
   const learner = group.join();
   const noChange = { add: [], addLearners: [], remove: [], transition: 'auto' } as const;
   leader.slot.raft.proposeConfiguration({ ...noChange, addLearners: [learner.id] }, group.nowMs);
-  leader.pump.wake(leader.slot);
+  leader.scheduler.wake(leader.slot);
   await group.clock.pass(3000);
   assert.equal(installs(learner), 1);
   assertSame(group);
   assert.deepEqual(learner.slot.status.configuration.learners, [learner.id]);
   leader.slot.raft.proposeConfiguration({ ...noChange, add: [learner.id] }, group.nowMs);
-  leader.pump.wake(leader.slot);
+  leader.scheduler.wake(leader.slot);
   await group.clock.pass(1000);
   assert.equal(await readAt(group, learner, 'k3'), `get k3 -> ${'v'.repeat(30)}@never`);
   assertSame(group);
@@ -107,7 +107,7 @@ test('keys with an expiry arrive with it and die with the others', async () => {
   const atMs = Math.floor(leader.slot.clock.nowMs() + 4000);
   group.ask(leader, 'write', `expire k5 ${atMs}`);
   await group.clock.pass(50);
-  await group.clock.settle(leader.checkpointer.round());
+  await group.clock.settle(leader.checkpointer.runRound());
   group.heal();
   await group.clock.pass(2000);
   assert.equal(late.slot.state.expiry.nextMs, atMs);
@@ -131,9 +131,9 @@ test('chunks, answers and ends may get lost: the transfer falls silent, and anot
     assert.ok(lost > 0, kind);
     assert.ok(installs(late) >= 1, kind);
     assertSame(group);
-    await group.clock.settle(late.checkpointer.round());
-    const { unnamed, byReplica } = await readStoredStates(late.engine);
-    assert.deepEqual([...unnamed.keys()], [], `${kind}: rows of a failed transfer stay`);
+    await group.clock.settle(late.checkpointer.runRound());
+    const { unreferenced, byReplica } = await readStoredStates(late.engine);
+    assert.deepEqual([...unreferenced.keys()], [], `${kind}: rows of a failed transfer stay`);
     assert.equal(byReplica.size, 1);
   }
 });
@@ -143,7 +143,7 @@ test('a snapshot holds the rows of its own index although checkpoints change the
   const { leader, late } = await lagging(group);
   const { stateId, meta } = leader.slot.stored!;
   const rowsOf = async ({ engine }: Member, id: number): Promise<unknown[]> =>
-    (await group.clock.settle(allRows(engine, stateRange(id)))).map(([key, value]) => [
+    (await group.clock.settle(readAllRows(engine, stateRange(id)))).map(([key, value]) => [
       keyWithoutState(key),
       value,
     ]);
@@ -168,7 +168,7 @@ test('a snapshot holds the rows of its own index although checkpoints change the
   group.ask(leader, 'write', 'set k1 changed');
   group.ask(leader, 'write', 'del k2');
   await group.clock.pass(20);
-  await group.clock.settle(leader.checkpointer.round());
+  await group.clock.settle(leader.checkpointer.runRound());
   assert.ok(leader.slot.stored!.meta.appliedIndex > meta.appliedIndex);
   isHeldBack = false;
   for (const deliver of held) deliver();
@@ -176,23 +176,23 @@ test('a snapshot holds the rows of its own index although checkpoints change the
   assert.deepEqual(await rowsOf(late, late.slot.stored!.stateId), expected);
   await group.clock.pass(1000);
   assertSame(group);
-  await group.clock.settle(leader.checkpointer.round());
-  const { unnamed } = await readStoredStates(leader.engine);
-  assert.deepEqual([...unnamed.keys()], [], 'the undo rows are cleared');
+  await group.clock.settle(leader.checkpointer.runRound());
+  const { unreferenced } = await readStoredStates(leader.engine);
+  assert.deepEqual([...unreferenced.keys()], [], 'the undo rows are cleared');
 });
 
 test('a new leader in the middle of it: the old transfer ends, the new leader sends its own', async () => {
   const group = new Group(3, SHORT_LOG, { ...SNAPSHOT, bytesPerSecond: 500 });
   const { leader, late, other } = await lagging(group);
-  await group.clock.settle(other.checkpointer.round());
+  await group.clock.settle(other.checkpointer.runRound());
   group.heal();
   await group.clock.pass(500);
   assert.equal(leader.snapshots.active, 1);
-  assert.ok(leader.slot.transferTo(other.id));
+  assert.ok(leader.slot.transferLeadershipTo(other.id));
   await group.clock.pass(10_000);
-  assert.equal(leader.snapshots.figures.sent, 0);
-  assert.ok(leader.snapshots.figures.failed >= 1);
-  assert.equal(other.snapshots.figures.sent, 1);
+  assert.equal(leader.snapshots.stats.sent, 0);
+  assert.ok(leader.snapshots.stats.failed >= 1);
+  assert.equal(other.snapshots.stats.sent, 1);
   assert.equal(installs(late), 1);
   assertSame(group);
 });
@@ -205,7 +205,7 @@ test('a state cleared while it is sent: what arrives is the state before, and th
   assert.equal(leader.snapshots.active, 1);
   group.ask(leader, 'write', 'clear');
   await write(group, leader, 0, 2);
-  for (let round = 0; round < 3; round++) await group.clock.settle(leader.checkpointer.round());
+  for (let round = 0; round < 3; round++) await group.clock.settle(leader.checkpointer.runRound());
   await group.clock.pass(10_000);
   assert.equal(installs(late), 1);
   assert.equal(late.slot.state.keys, 2);
@@ -223,9 +223,9 @@ test('the log behind a snapshot under way is kept for its member, and beyond the
     await group.clock.pass(300);
     assert.equal(leader.snapshots.active, 1);
     await write(group, leader, 20, 40);
-    await group.clock.settle(leader.checkpointer.round());
+    await group.clock.settle(leader.checkpointer.runRound());
     await group.clock.pass(10_000);
-    assert.equal(leader.snapshots.figures.sent, sent, `bound ${logBytesMax}`);
+    assert.equal(leader.snapshots.stats.sent, sent, `bound ${logBytesMax}`);
     assert.equal(installs(late), sent);
     assertSame(group);
   }
@@ -263,12 +263,12 @@ test('a client whose write was overtaken by a snapshot is told that its fate is 
   const leader = group.leader;
   assert.notEqual(leader, old);
   await write(group, leader, 3, 10);
-  await group.clock.settle(leader.checkpointer.round());
-  group.answers.length = 0;
+  await group.clock.settle(leader.checkpointer.runRound());
+  group.replies.length = 0;
   group.heal();
   await group.clock.pass(3000);
   assert.ok(installs(old) >= 1);
-  assert.deepEqual(group.answers, ['set lost 1 -> unknown']);
+  assert.deepEqual(group.replies, ['set lost 1 -> unknown']);
   assert.equal(old.slot.requests.loggedEntries, 0);
   assertSame(group);
 });
@@ -280,7 +280,7 @@ test('a read that waits at a follower is not answered by a snapshot, whose keys 
   group.heal();
   await group.clock.pass(2000);
   assert.equal(installs(late), 1);
-  assert.equal(group.answers.at(-1), 'get k0 -> notLeader');
+  assert.equal(group.replies.at(-1), 'get k0 -> notLeader');
 });
 
 test('no more than so many at once, either way; the others wait their turn', async () => {
@@ -290,11 +290,11 @@ test('no more than so many at once, either way; the others wait their turn', asy
   await write(group, leader, 0, 3);
   for (const member of late) group.isolate(member);
   await write(group, leader, 3, 20);
-  await group.clock.settle(leader.checkpointer.round());
+  await group.clock.settle(leader.checkpointer.runRound());
   group.heal();
   await group.clock.pass(5000);
   assert.deepEqual(late.map(installs), [1, 1]);
-  assert.equal(leader.snapshots.figures.failed, 0);
+  assert.equal(leader.snapshots.stats.failed, 0);
   assertSame(group);
 });
 
@@ -315,7 +315,7 @@ test('a node that takes in enough already is not bothered for a while, and loses
   group.heal();
   await group.clock.pass(3000);
   assert.equal(said, 3);
-  assert.deepEqual([leader.snapshots.figures.failed, leader.snapshots.figures.sent], [0, 1]);
+  assert.deepEqual([leader.snapshots.stats.failed, leader.snapshots.stats.sent], [0, 1]);
   assert.equal(installs(late), 1);
   assertSame(group);
 });

@@ -14,11 +14,11 @@ class TwoClocks {
   wall = START_MS;
   readonly env: Env = {
     monotonicMs: () => this.monotonic,
-    latelyMs: () => this.monotonic,
+    cachedMonotonicMs: () => this.monotonic,
     wallMs: () => this.wall,
     after: () => ({ cancel: () => {} }),
     defer: () => {},
-    turnMs: () => 0,
+    loopIterationMs: () => 0,
     random: seededRandom(1),
     log: silentLog,
   };
@@ -53,14 +53,14 @@ class Group {
   private nowMs = 0;
   private leader: Member | undefined;
 
-  /** `asleep`: this one's monotonic clock stands still meanwhile. */
-  pass(ms: number, asleep?: Member): void {
+  /** `quiesced`: this one's monotonic clock stands still meanwhile. */
+  pass(ms: number, quiesced?: Member): void {
     for (let leftMs = ms; leftMs > 0; leftMs -= TOLD_EVERY_MS) {
       const stepMs = Math.min(leftMs, TOLD_EVERY_MS);
       this.nowMs += stepMs;
       for (const member of this.members) {
         member.clocks.pass(stepMs);
-        if (member === asleep) member.clocks.monotonic -= stepMs;
+        if (member === quiesced) member.clocks.monotonic -= stepMs;
       }
       this.tell();
     }
@@ -68,18 +68,18 @@ class Group {
 
   lead(member: Member): void {
     if (!member.isHere || member === this.leader) return;
-    this.leader?.clock.follow();
-    member.clock.lead();
+    this.leader?.clock.becomeFollower();
+    member.clock.becomeLeader();
     this.leader = member;
     this.stamp();
   }
 
   stamp(): void {
     if (this.leader === undefined) return;
-    this.log.push({ stampMs: this.leader.clock.stamp(), atMs: this.nowMs });
+    this.log.push({ stampMs: this.leader.clock.nextStamp(), atMs: this.nowMs });
     this.judge();
     for (const member of this.members) this.catchUp(member);
-    this.leader.clock.settled();
+    this.leader.clock.onCommitted();
   }
 
   leave(member: Member): void {
@@ -111,7 +111,7 @@ class Group {
       const timeMs = from.isHere ? from.clock.sharedMs : undefined;
       if (timeMs === undefined) continue;
       for (const to of this.members)
-        if (to !== from && to.isHere) to.clock.reported(timeMs - DELAY_MS, from === this.leader);
+        if (to !== from && to.isHere) to.clock.onPeerReport(timeMs - DELAY_MS, from === this.leader);
     }
   }
 
@@ -166,17 +166,17 @@ test('whoever leads, was away, was restarted or slept, and whatever wall clocks 
 
 test('a new slot begins at its first leader’s wall clock', () => {
   const clock = new SlotClock(new TwoClocks().env);
-  clock.lead();
-  assert.equal(clock.stamp(), START_MS);
+  clock.becomeLeader();
+  assert.equal(clock.nextStamp(), START_MS);
 });
 
 test('where all were restarted, and only then, time steps forward to the wall clock', () => {
   const clocks = new TwoClocks();
   const clock = new SlotClock(clocks.env);
   clock.observe(400_000);
-  clock.lead();
-  clock.observe(clock.stamp());
-  clock.settled();
+  clock.becomeLeader();
+  clock.observe(clock.nextStamp());
+  clock.onCommitted();
   assert.equal(clock.lastStampMs, START_MS);
   clocks.wall += 500_000;
   assert.equal(clock.nowMs(), START_MS);
@@ -186,7 +186,7 @@ test('a stamp ahead of the wall clock holds: time goes on from it', () => {
   const clocks = new TwoClocks();
   const clock = new SlotClock(clocks.env);
   clock.observe(2 * START_MS);
-  clock.lead();
+  clock.becomeLeader();
   clocks.pass(100);
   assert.equal(clock.nowMs(), 2 * START_MS + 90, 'and is slewed towards the wall clock');
 });
@@ -195,7 +195,7 @@ test('a wall clock that jumps moves slot time by no more than a tenth of the tim
   for (const jump of [3_600_000, -3_600_000]) {
     const clocks = new TwoClocks();
     const clock = new SlotClock(clocks.env);
-    clock.lead();
+    clock.becomeLeader();
     clocks.pass(3_600_000);
     const beforeMs = clock.nowMs();
     clocks.wall += jump;
@@ -208,7 +208,7 @@ test('a wall clock that jumps moves slot time by no more than a tenth of the tim
 test('a small difference is slewed away and then gone', () => {
   const clocks = new TwoClocks();
   const clock = new SlotClock(clocks.env);
-  clock.lead();
+  clock.becomeLeader();
   clocks.wall += 300;
   clocks.pass(10_000);
   assert.equal(clock.nowMs(), clocks.wall);
@@ -218,50 +218,50 @@ test('a guess that nobody else went by is forgotten with the leadership', () => 
   const clocks = new TwoClocks();
   const clock = new SlotClock(clocks.env);
   clock.observe(400_000);
-  clock.lead();
-  clock.follow();
-  clock.reported(500_000, false);
-  clock.lead();
+  clock.becomeLeader();
+  clock.becomeFollower();
+  clock.onPeerReport(500_000, false);
+  clock.becomeLeader();
   assert.equal(clock.nowMs(), 500_000);
 });
 
 test('what a leader that nobody followed any more made of its wall clock is taken back by the next one', () => {
   const clocks = new TwoClocks();
   const clock = new SlotClock(clocks.env);
-  clock.lead();
-  clock.settled();
+  clock.becomeLeader();
+  clock.onCommitted();
   clocks.wall += 3_600_000;
   // As the leader of an async table, which applies what is not committed.
   for (let second = 0; second < 60; second++) {
     clocks.pass(1000);
-    clock.observe(clock.stamp());
+    clock.observe(clock.nextStamp());
   }
-  clock.follow();
+  clock.becomeFollower();
   assert.equal(clock.nowMs(), START_MS + 66_000);
-  clock.wentBack(START_MS);
-  clock.reported(START_MS + 60_000, true);
+  clock.onRollback(START_MS);
+  clock.onPeerReport(START_MS + 60_000, true);
   assert.equal(clock.nowMs(), START_MS + 60_000);
 });
 
 test('an old message takes back no more than slewing explains', () => {
   const clocks = new TwoClocks();
   const clock = new SlotClock(clocks.env);
-  clock.reported(START_MS, true);
+  clock.onPeerReport(START_MS, true);
   clocks.pass(60_000);
-  clock.reported(START_MS + 1000, true);
+  clock.onPeerReport(START_MS + 1000, true);
   assert.equal(clock.nowMs(), START_MS + 54_000);
 });
 
 test('who has just started goes by the newest of what the others tell, and not by the first, which may have been on its way for long', () => {
   const clocks = new TwoClocks();
   const clock = new SlotClock(clocks.env);
-  clock.reported(START_MS - 8000, false);
-  clock.reported(START_MS - 3000, false);
-  clock.reported(START_MS, false);
-  clock.reported(START_MS - 5000, false);
+  clock.onPeerReport(START_MS - 8000, false);
+  clock.onPeerReport(START_MS - 3000, false);
+  clock.onPeerReport(START_MS, false);
+  clock.onPeerReport(START_MS - 5000, false);
   assert.equal(clock.nowMs(), START_MS);
-  clock.reported(START_MS, true);
-  clock.reported(START_MS + 60_000, false);
+  clock.onPeerReport(START_MS, true);
+  clock.onPeerReport(START_MS + 60_000, false);
   assert.equal(
     clock.nowMs(),
     START_MS,
@@ -273,19 +273,19 @@ test('where no key expires nobody tells the time again, and who leads does not g
   for (const keysExpire of [true, false]) {
     const clocks = new TwoClocks();
     const clock = new SlotClock(clocks.env);
-    clock.reported(START_MS - 5000, false);
+    clock.onPeerReport(START_MS - 5000, false);
     clocks.pass(6000);
-    clock.lead(keysExpire);
-    assert.equal(clock.stamp(), START_MS + (keysExpire ? 1000 : 6000));
+    clock.becomeLeader(keysExpire);
+    assert.equal(clock.nextStamp(), START_MS + (keysExpire ? 1000 : 6000));
   }
 });
 
 test('who leads by a guess and stood still takes the newest of the messages that waited meanwhile', () => {
   const clocks = new TwoClocks();
   const clock = new SlotClock(clocks.env);
-  clock.lead();
+  clock.becomeLeader();
   clocks.pass(6000);
-  for (const ageMs of [5000, 3000, 1000, 0]) clock.reported(START_MS + 6000 - ageMs, false);
+  for (const ageMs of [5000, 3000, 1000, 0]) clock.onPeerReport(START_MS + 6000 - ageMs, false);
   assert.equal(clock.nowMs(), START_MS + 6000);
 });
 
@@ -294,6 +294,6 @@ test('an old message from the leader does not take back what has passed since a 
   const clock = new SlotClock(clocks.env);
   clock.observe(START_MS);
   clocks.pass(1000);
-  clock.reported(START_MS - 4000, true);
+  clock.onPeerReport(START_MS - 4000, true);
   assert.ok(clock.nowMs() >= START_MS + 900, `${clock.nowMs() - START_MS}`);
 });

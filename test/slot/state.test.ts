@@ -8,9 +8,9 @@ import { type Random, seededRandom } from '../../src/runtime/random.js';
 import { hash32 } from '../../src/slot/model/key-encoding.js';
 import type { CommandEntry } from '../../src/slot/model/log-entry.js';
 import { decodeEntry } from '../../src/slot/model/log-entry.js';
-import type { CommandGroup } from '../../src/slot/model/request-body.js';
+import type { CommandBatch } from '../../src/slot/model/request-body.js';
 import { toKeyRecord } from '../../src/slot/state/pool/cached-record.js';
-import { allRows } from '../../src/storage/engine/rows.js';
+import { readAllRows } from '../../src/storage/engine/rows.js';
 import { runs } from '../runs.js';
 import { CHECKPOINT, Home } from './home.js';
 import { argv, Model, show } from './tiny-machine.js';
@@ -20,10 +20,10 @@ const SEEDS = 40;
 const STEPS = 60;
 
 test('any history of entries, checkpoints, evictions, clears and restarts equals the model, reply by reply', async () => {
-  for (let seed = 1; seed <= runs(SEEDS); seed++) await new Story(seed).run();
+  for (let seed = 1; seed <= runs(SEEDS); seed++) await new Scenario(seed).run();
 });
 
-class Story {
+class Scenario {
   private readonly random: Random;
   private readonly home: Home;
   private readonly model: Model;
@@ -44,20 +44,20 @@ class Story {
       for (let step = 0; step < STEPS; step++) await this.step();
       await this.compare();
       await this.noLeftovers();
-    } catch (why) {
-      throw new Error(`seed ${this.seed}`, { cause: why });
+    } catch (error) {
+      throw new Error(`seed ${this.seed}`, { cause: error });
     }
   }
 
   private async step(): Promise<void> {
     const { home, random } = this;
-    const dice = random.below(100);
-    if (dice < 70) await this.append();
-    else if (dice < 80) void home.checkpointer.round();
-    else if (dice < 84) await home.bag.until(home.checkpointer.round());
-    else if (dice < 90) home.state.evict(random.below(home.state.poolBytes + 1));
-    else if (dice < 95) await home.bag.draw();
-    else if (dice < 97) await this.restart();
+    const rng = random.below(100);
+    if (rng < 70) await this.append();
+    else if (rng < 80) void home.checkpointer.runRound();
+    else if (rng < 84) await home.bag.until(home.checkpointer.runRound());
+    else if (rng < 90) home.state.evict(random.below(home.state.poolBytes + 1));
+    else if (rng < 95) await home.bag.draw();
+    else if (rng < 97) await this.restart();
     else await this.compare();
     assert.equal(home.state.keys, this.model.records.size, 'keys');
   }
@@ -65,18 +65,18 @@ class Story {
   private async append(): Promise<void> {
     this.timeMs += this.random.below(4) === 0 ? this.random.below(60) : 0;
     const entry: CommandEntry = {
-      rules: 1,
+      featureLevel: 1,
       timeMs: this.timeMs,
       seedHigh: this.random.u32(),
       seedLow: this.random.u32(),
-      groups: Array.from({ length: this.random.below(4) }, () => this.group()),
+      bodies: Array.from({ length: this.random.below(4) }, () => this.group()),
     };
     const expected = this.model.apply(entry, this.home.log.length + 1);
     this.replies.push(expected);
     assert.deepEqual(await this.home.append(entry), expected);
   }
 
-  private group(): CommandGroup {
+  private group(): CommandBatch {
     const kind = this.random.below(3) === 0 ? 'atomic' : 'lone';
     return { kind, commands: Array.from({ length: 1 + this.random.below(3) }, () => argv(this.command())) };
   }
@@ -84,18 +84,18 @@ class Story {
   private command(): string {
     const { random } = this;
     const key = this.key();
-    const dice = random.below(64);
-    if (dice >= 60) return `note n${random.below(4)} ${random.below(3) === 0 ? '' : random.u32()}`;
-    if (dice < 18) return `set ${key} ${random.u32()}`;
-    if (dice < 28) return `expire ${key} ${this.timeMs + random.below(120) - 10}`;
-    if (dice < 36) return `del ${key}`;
-    if (dice < 40) return `both ${key} ${this.key()} ${random.u32()}`;
-    if (dice < 44) return `roll ${key}`;
-    if (dice < 48) return `boom ${key}`;
-    if (dice < 52) return `get ${key}`;
-    if (dice < 56) return 'size';
+    const rng = random.below(64);
+    if (rng >= 60) return `note n${random.below(4)} ${random.below(3) === 0 ? '' : random.u32()}`;
+    if (rng < 18) return `set ${key} ${random.u32()}`;
+    if (rng < 28) return `expire ${key} ${this.timeMs + random.below(120) - 10}`;
+    if (rng < 36) return `del ${key}`;
+    if (rng < 40) return `both ${key} ${this.key()} ${random.u32()}`;
+    if (rng < 44) return `roll ${key}`;
+    if (rng < 48) return `boom ${key}`;
+    if (rng < 52) return `get ${key}`;
+    if (rng < 56) return 'size';
     // A wide page: how pages are cut may depend on what is in memory, what is in them may not.
-    if (dice < 59) return 'scan 0 1000';
+    if (rng < 59) return 'scan 0 1000';
     return random.below(3) === 0 ? 'clear' : 'size';
   }
 
@@ -132,9 +132,9 @@ class Story {
   /** Once all is written and garbage is gone, the engine holds this state and nothing else. */
   private async noLeftovers(): Promise<void> {
     const { home, model } = this;
-    for (let round = 0; round < 10; round++) await home.bag.until(home.checkpointer.round());
+    for (let round = 0; round < 10; round++) await home.bag.until(home.checkpointer.runRound());
     const range = { from: Buffer.alloc(0), to: Buffer.alloc(4, 0xff) };
-    const found = await home.bag.until(allRows(home.engine, range));
+    const found = await home.bag.until(readAllRows(home.engine, range));
     const own = found.filter(([key]) => key.readUInt32BE() !== 0);
     assert.ok(
       own.every(([key]) => key.readUInt32BE() === home.state.stateId),
@@ -166,15 +166,15 @@ test('a scan meets every key that is there all the while, whatever happens to th
     await home.open();
     const entry = (...lines: string[]): Promise<string[][]> =>
       home.append({
-        rules: 1,
+        featureLevel: 1,
         timeMs: 1000,
         seedHigh: 1,
         seedLow: 1,
-        groups: [{ kind: 'lone', commands: lines.map(argv) }],
+        bodies: [{ kind: 'lone', commands: lines.map(argv) }],
       });
     const stays = Array.from({ length: 40 }, (_, i) => `stays${i}`);
     for (const name of stays) await entry(`set ${name} v`, `set goes${name} v`);
-    await home.bag.until(home.checkpointer.round());
+    await home.bag.until(home.checkpointer.runRound());
     const seen = new Set<string>();
     for (let from = '0'; from !== 'end'; ) {
       const [next, ...keys] = (await home.read(`scan ${from} 3`)).split(/: | /);
@@ -186,7 +186,7 @@ test('a scan meets every key that is there all the while, whatever happens to th
         `set ${stays[random.below(40)]} w`,
       );
       if (random.below(3) === 0) home.state.evict(0);
-      if (random.below(3) === 0) await home.bag.until(home.checkpointer.round());
+      if (random.below(3) === 0) await home.bag.until(home.checkpointer.runRound());
     }
     for (const name of stays) assert.ok(seen.has(name), `${name}, seed ${seed}`);
   }
@@ -199,15 +199,15 @@ test('keys that share a position stay together, though the page asked for fewer'
   await home.open();
   for (const key of [one, other, `{${TAG}}x`, `{${TAG}}y`]) {
     await home.append({
-      rules: 1,
+      featureLevel: 1,
       timeMs: 1,
       seedHigh: 0,
       seedLow: 0,
-      groups: [{ kind: 'lone', commands: [argv(`set ${key} v`)] }],
+      bodies: [{ kind: 'lone', commands: [argv(`set ${key} v`)] }],
     });
   }
   for (const written of [false, true]) {
-    if (written) await home.bag.until(home.checkpointer.round());
+    if (written) await home.bag.until(home.checkpointer.runRound());
     home.state.evict(0);
     const pages: string[][] = [];
     for (let from = '0'; from !== 'end'; ) {
@@ -242,11 +242,11 @@ test('an entry that clients wait for removes no more keys than it has arguments,
     argv(`set k${i} v`),
     argv(`expire k${i} 50`),
   ]).flat();
-  await home.append({ ...entry, rules: 2, timeMs: 1, groups: [{ kind: 'lone', commands }] });
+  await home.append({ ...entry, featureLevel: 2, timeMs: 1, bodies: [{ kind: 'lone', commands }] });
   const one = [{ kind: 'lone', commands: [argv('set other v')] }] as const;
-  await home.append({ ...entry, rules: 2, timeMs: 60, groups: one });
+  await home.append({ ...entry, featureLevel: 2, timeMs: 60, bodies: one });
   assert.equal(home.state.keys, 398);
-  await home.append({ ...entry, rules: 1, timeMs: 60, groups: one });
+  await home.append({ ...entry, featureLevel: 1, timeMs: 60, bodies: one });
   assert.equal(home.state.keys, 1);
 });
 
@@ -254,17 +254,17 @@ test('more keys due than one entry removes: the rest is dead to all, and goes wi
   const home = new Home(seededRandom(9));
   home.expiriesKept = 50;
   await home.open();
-  const groups = (lines: string[]): CommandGroup[] =>
+  const groups = (lines: string[]): CommandBatch[] =>
     lines.map((line) => ({ kind: 'lone', commands: [argv(line)] }));
   const at = (timeMs: number, lines: string[]): Promise<string[][]> =>
-    home.append({ rules: 1, timeMs, seedHigh: 0, seedLow: 0, groups: groups(lines) });
+    home.append({ featureLevel: 1, timeMs, seedHigh: 0, seedLow: 0, bodies: groups(lines) });
   const names = Array.from({ length: 1500 }, (_, i) => `k${i}`);
   await at(
     1,
     names.flatMap((name) => [`set ${name} v`, `expire ${name} 100`]),
   );
   assert.equal(home.state.keys, 1500);
-  await home.bag.until(home.checkpointer.round());
+  await home.bag.until(home.checkpointer.runRound());
   home.state.evict(0);
   // Dead to a write at once, though its removal is still to come.
   const dead = await at(100, ['get k1499', 'del k1499', 'set k1498 new']);
@@ -283,16 +283,16 @@ test('clearing garbage leaves the round to what is dirty, and begins again after
   const commands = Array.from({ length: 2500 }, (_, i) => argv(`set k${i} v`));
   const append = (lines: Buffer[][]): Promise<string[][]> =>
     home.append({
-      rules: 1,
+      featureLevel: 1,
       timeMs: 1,
       seedHigh: 0,
       seedLow: 0,
-      groups: [{ kind: 'lone', commands: lines }],
+      bodies: [{ kind: 'lone', commands: lines }],
     });
-  const round = (): Promise<void> => home.bag.until(home.checkpointer.round());
+  const round = (): Promise<void> => home.bag.until(home.checkpointer.runRound());
   const left = async (): Promise<number> => {
     const range = { from: Buffer.from([0, 0, 0, 1]), to: Buffer.alloc(4, 0xff) };
-    return (await home.bag.until(allRows(home.engine, range))).length;
+    return (await home.bag.until(readAllRows(home.engine, range))).length;
   };
   await append(commands);
   await round();
@@ -311,14 +311,14 @@ test('a record that was read before it was changed, written and evicted is not t
   await home.open();
   const set = (value: string): Promise<string[][]> =>
     home.append({
-      rules: 1,
+      featureLevel: 1,
       timeMs: 1,
       seedHigh: 0,
       seedLow: 0,
-      groups: [{ kind: 'lone', commands: [argv(`set a ${value}`)] }],
+      bodies: [{ kind: 'lone', commands: [argv(`set a ${value}`)] }],
     });
   const written = async (): Promise<void> => {
-    await home.bag.until(home.checkpointer.round());
+    await home.bag.until(home.checkpointer.runRound());
     home.state.evict(0);
   };
   await set('old');
@@ -350,7 +350,7 @@ test('an empty string is a value: counted, found, written and read again', async
   const empty = { kind: 'string', value: Buffer.alloc(0), expireAtMs: undefined } as const;
   for (let times = 0; times < 2; times++) home.state.publish('k', empty);
   assert.equal(home.state.keys, 1);
-  await home.bag.until(home.checkpointer.round());
+  await home.bag.until(home.checkpointer.runRound());
   home.state.evict(0);
   assert.equal(home.state.find('k'), undefined, 'only the engine knows');
   await home.bag.until(home.state.load([Buffer.from('k')]));

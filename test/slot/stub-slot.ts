@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { Admission } from '../../src/slot/admission.js';
 import type { Argv } from '../../src/slot/model/state-machine.js';
 import type { ServedSlot } from '../../src/slot/requests/served-slot.js';
-import { noPoolFigures } from '../../src/slot/state/pool/pool-stats.js';
+import { emptyPoolStats } from '../../src/slot/state/pool/pool-stats.js';
 import { SlotState } from '../../src/slot/state/slot-state.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
 import { SETTINGS } from './group.js';
@@ -17,11 +17,11 @@ export class StubSlot {
   wakeToPropose = (): void => {};
 
   readonly env = { monotonicMs: () => this.nowMs };
-  readonly machine = { keys: (argv: Argv) => argv.slice(1), read: () => this.read() };
+  readonly stateMachine = { keys: (argv: Argv) => argv.slice(1), read: () => this.read() };
   readonly settings = { ...SETTINGS, requestTimeoutMs: 100, readRoundsMax: 100 };
-  readonly shared = { figures: noPoolFigures() };
-  readonly raft = { kind: 'leader', term: 1, leaseHolds: () => this.leaseHolds };
-  readonly clock = { lastStampMs: 0, nowMs: () => 0, latelyMs: () => 0 };
+  readonly shared = { stats: emptyPoolStats() };
+  readonly raft = { kind: 'leader', term: 1, hasValidLease: () => this.leaseHolds };
+  readonly clock = { lastStampMs: 0, nowMs: () => 0, coarseNowMs: () => 0 };
   readonly state = new SlotState(new MemoryEngine(), () => 2, 1, undefined);
   readonly isLeaderUpToDate = true;
   readonly admission = new Admission(this as unknown as ServedSlot<string>, {
@@ -29,11 +29,11 @@ export class StubSlot {
     wakeAllClients: () => assert.fail('no client blocks'),
   });
 
-  hasNoRoomFor(): boolean {
+  isDiskFullFor(): boolean {
     return false;
   }
 
   wake(): void {}
 
-  wakeGroup(): void {}
+  unquiesce(): void {}
 }

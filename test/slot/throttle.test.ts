@@ -6,9 +6,9 @@ import { Throttle } from '../../src/slot/snapshot/throttle.js';
 test('each waits for those before, and unused time is not saved up', () => {
   let nowMs = 0;
   const throttle = new Throttle({ monotonicMs: () => nowMs }, { bytesPerSecond: 1000 });
-  assert.deepEqual([throttle.take(500), throttle.take(250), throttle.take(1)], [0, 500, 750]);
+  assert.deepEqual([throttle.reserve(500), throttle.reserve(250), throttle.reserve(1)], [0, 500, 750]);
   nowMs = 600;
-  assert.equal(throttle.take(100), 151);
+  assert.equal(throttle.reserve(100), 151);
   nowMs = 10_000;
-  assert.deepEqual([throttle.take(100), throttle.take(100)], [0, 100]);
+  assert.deepEqual([throttle.reserve(100), throttle.reserve(100)], [0, 100]);
 });

@@ -3,11 +3,11 @@
  * View and the Txn, and can break on purpose. Beside it, the same doors over a plain Map: the model that a slot is held to.
  */
 import assert from 'node:assert/strict';
-import { applyStep, readStep } from '../../src/commands/core/internal-commands.js';
+import { applyInternalCommand, readInternalCommand } from '../../src/commands/core/internal-commands.js';
 import type { Reply } from '../../src/resp/reply.js';
 import { seededRandom } from '../../src/runtime/random.js';
 import { hash14 } from '../../src/slot/model/hash-slot.js';
-import { hash32, nameOf, placeOf, positionOf } from '../../src/slot/model/key-encoding.js';
+import { hash32, hashPosition, keyHashesOf, toKeyName } from '../../src/slot/model/key-encoding.js';
 import type { CommandEntry } from '../../src/slot/model/log-entry.js';
 import type { Argv, StateMachine } from '../../src/slot/model/state-machine.js';
 import {
@@ -15,9 +15,9 @@ import {
   PageFault,
   type ReadContext,
   type ScanPage,
+  type ScanRange,
   type Txn,
   type View,
-  type Walk,
   type WriteContext,
 } from '../../src/slot/model/txn.js';
 import { WithDoors } from './with-doors.js';
@@ -25,8 +25,8 @@ import { WithDoors } from './with-doors.js';
 /** `set k v`, `expire k atMs`, `del k`, `both k k v`, `roll k`, `boom k`, `clear`, `note name text`, `say channel text`; `get k`, `size`, `scan from count`, of a table by range also `scan to count back`, `notes`. */
 export const tinyMachine: StateMachine<string> = {
   read: readOne,
-  readStep: (view, step) => wordsOf(readStep(view, step)),
-  applyStep: (txn, step) => wordsOf(applyStep(txn, step)),
+  readInternal: (view, step) => wordsOf(readInternalCommand(view, step)),
+  applyInternal: (txn, step) => wordsOf(applyInternalCommand(txn, step)),
   apply(txn, argv, ctx) {
     try {
       return { reply: writeOne(txn, argv, ctx), failed: false };
@@ -35,7 +35,7 @@ export const tinyMachine: StateMachine<string> = {
       return { reply: `failed: ${(thrown as Error).message}`, failed: true };
     }
   },
-  mayOnlyRead: (argv) => (argv[0]!.toString() === 'del' ? 'del' : undefined),
+  fastPathKey: (argv) => (argv[0]!.toString() === 'del' ? 'del' : undefined),
   keys(argv) {
     const name = argv[0]!.toString();
     if (name === 'both') return [argv[1]!, argv[2]!];
@@ -69,20 +69,20 @@ function readOne(view: View, args: Argv, ctx: ReadContext): string {
       return String(ctx.nowMs);
     case 'scan': {
       const { keys, next } = view.scan(view.isByRange ? walkByName(args) : walkByHash(args));
-      return `${next ?? 'end'}: ${keys.map(({ key }) => nameOf(key)).join(' ')}`;
+      return `${next ?? 'end'}: ${keys.map(({ key }) => toKeyName(key)).join(' ')}`;
     }
     default:
       throw new Error(`no command ${args[0]}`);
   }
 }
 
-function walkByHash([, from, count]: Argv): Walk {
+function walkByHash([, from, count]: Argv): ScanRange {
   return { from: Number(from), count: Number(count) };
 }
 
 /** `0`: from that end. */
-function walkByName([, edge, count, order]: Argv): Walk {
-  const name = edge!.equals(Buffer.from('0')) ? undefined : nameOf(edge!);
+function walkByName([, edge, count, order]: Argv): ScanRange {
+  const name = edge!.equals(Buffer.from('0')) ? undefined : toKeyName(edge!);
   const isBackwards = order !== undefined;
   return isBackwards
     ? { from: '', to: name, count: Number(count), isBackwards }
@@ -150,12 +150,12 @@ export class Model {
       if (expireAtMs !== undefined && expireAtMs <= entry.timeMs) this.records.delete(name);
     }
     let position = 0;
-    return entry.groups.map((group) => {
+    return entry.bodies.map((group) => {
       assert.ok(group.kind !== 'step');
       return group.commands.map((args) => {
         const before = new Map(this.records);
         const random = seededRandom(entry.seedHigh, entry.seedLow, position++);
-        const ctx: WriteContext = { nowMs: entry.timeMs, index, rules: entry.rules, random };
+        const ctx: WriteContext = { nowMs: entry.timeMs, index, featureLevel: entry.featureLevel, random };
         const txn = new ModelTxn(this.records, this.internals, entry.timeMs, this.isByRange);
         const { reply, failed } = tinyMachine.apply(txn, args, ctx);
         if (failed) this.records = before;
@@ -167,7 +167,7 @@ export class Model {
   /** In the order in which they lie. */
   get names(): string[] {
     if (this.isByRange) return [...this.records.keys()].sort();
-    const position = (name: string): number => positionOf(placeOf(Buffer.from(name, 'latin1')));
+    const position = (name: string): number => hashPosition(keyHashesOf(Buffer.from(name, 'latin1')));
     return [...this.records.keys()].sort((a, b) => position(a) - position(b) || (a < b ? -1 : 1));
   }
 
@@ -195,7 +195,7 @@ class ModelTxn extends WithDoors implements Txn {
   }
 
   get(key: Buffer): KeyRecord | undefined {
-    return this.records.get(nameOf(key));
+    return this.records.get(toKeyName(key));
   }
 
   prefetch(): void {}
@@ -208,13 +208,13 @@ class ModelTxn extends WithDoors implements Txn {
     return this.records.size;
   }
 
-  cursorOf(): never {
+  cursorForName(): never {
     throw new Error('of a table by range');
   }
 
-  nameOfCursor(): undefined {}
+  nameForCursor(): undefined {}
 
-  scan({ from, count }: Walk): ScanPage {
+  scan({ from, count }: ScanRange): ScanPage {
     const all = [...this.records]
       .map(([name, { kind }]) => ({ key: Buffer.from(name, 'latin1'), kind }))
       .map((one) => ({
@@ -230,16 +230,16 @@ class ModelTxn extends WithDoors implements Txn {
   }
 
   put(key: Buffer, record: KeyRecord): void {
-    this.records.set(nameOf(key), record);
+    this.records.set(toKeyName(key), record);
   }
 
   delete(key: Buffer): boolean {
-    return this.records.delete(nameOf(key));
+    return this.records.delete(toKeyName(key));
   }
 
   publish(): void {}
 
-  followChanges(): undefined {}
+  trackChanges(): undefined {}
 
   clear(): void {
     this.records.clear();

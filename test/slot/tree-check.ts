@@ -2,15 +2,15 @@
 import assert from 'node:assert/strict';
 import { stringAt } from '../../src/slot/tree/byte-list.js';
 import {
+  cellCount,
   decodePage,
   encodePage,
   type InnerPage,
   type LeafPage,
   type PageNumber,
-  rowsOf,
-  samePage,
-  sizeOf,
-  sizeOfRows,
+  pageSize,
+  pagesEqual,
+  sizeOfCells,
   type TreePage,
 } from '../../src/slot/tree/page.js';
 import type { TreeRoot, TreeShape } from '../../src/slot/tree/tree.js';
@@ -61,32 +61,32 @@ function checkPage(walk: Walk, number: PageNumber, place: Place): number {
   assert.ok(page !== undefined, `page ${number} is missing`);
   assert.ok(!walk.seen.has(number), `page ${number} is referred to twice`);
   walk.seen.add(number);
-  assert.ok(samePage(decodePage(encodePage(page)), page), 'a page comes back as it was stored');
+  assert.ok(pagesEqual(decodePage(encodePage(page)), page), 'a page comes back as it was stored');
   assert.equal(page.kind === 'leaf', place.depth === walk.height, 'all leaves are at one depth');
   checkSize(walk, page, place);
   return page.kind === 'leaf' ? checkLeaf(walk, page, place) : checkInner(walk, page, place);
 }
 
 function checkSize({ shape, fill }: Walk, page: TreePage, place: Place): void {
-  const rows = rowsOf(page);
+  const rows = cellCount(page);
   const target = shape.pageBytesTarget;
   assert.ok(rows > 0, 'an empty page');
-  assert.ok(rows <= (page.kind === 'leaf' ? 1 : 3) || sizeOf(page) <= target, `${sizeOf(page)} bytes`);
+  assert.ok(rows <= (page.kind === 'leaf' ? 1 : 3) || pageSize(page) <= target, `${pageSize(page)} bytes`);
   if (place.isFirst && place.isLast && page.kind === 'inner') assert.ok(rows > 1, 'a root that is no use');
   if (place.isFirst || place.isLast) return;
   if (page.kind === 'inner') assert.ok(rows > 1, 'an inner page with one child');
-  if (fill) assert.ok(sizeOf(page) >= target / 3, `${page.kind} of ${sizeOf(page)} bytes, ${rows} rows`);
+  if (fill) assert.ok(pageSize(page) >= target / 3, `${page.kind} of ${pageSize(page)} bytes, ${rows} rows`);
 }
 
 function checkLeaf(walk: Walk, page: LeafPage, { low, high }: Place): number {
   const { width } = walk.shape;
   assert.equal(page.width, width);
-  const own = Array.from({ length: rowsOf(page) }, (_, row) =>
+  const own = Array.from({ length: cellCount(page) }, (_, row) =>
     Array.from({ length: width }, (_, i) => stringAt(page.strings, row * width + i)),
   );
   walk.rows.push(...own);
   walk.leaves++;
-  walk.leafBytes += sizeOfRows(page, 0, own.length);
+  walk.leafBytes += sizeOfCells(page, 0, own.length);
   if (width === 1) return own.length;
   const keys = own.map(([key]) => key!);
   for (let i = 1; i < keys.length; i++) assert.ok(Buffer.compare(keys[i - 1]!, keys[i]!) < 0, 'key order');

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seededRandom } from '../../src/runtime/random.js';
-import { lastOfEach } from '../../src/slot/tree/key-sort.js';
+import { sortKeepingLast } from '../../src/slot/tree/key-sort.js';
 import { OrderedTree, type TreeEntry } from '../../src/slot/tree/ordered-tree.js';
 import { PositionalTree } from '../../src/slot/tree/positional-tree.js';
 import {
@@ -180,7 +180,7 @@ test('many keys are changed in one pass: each page is read and written once, and
     const key = keyOf(random.below(2 * ENTRIES));
     return { key, value: i % 3 === 0 ? undefined : Buffer.from('changed!') };
   });
-  const changes = lastOfEach(some);
+  const changes = sortKeepingLast(some);
   const cold = tree.cold((one) => one.change(changes));
   assert.ok(cold.runs <= height + 2, `${cold.runs} runs`);
   const pages = tree.store.pages.size;

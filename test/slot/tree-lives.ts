@@ -9,15 +9,15 @@ import assert from 'node:assert/strict';
 import { type Random, seededRandom } from '../../src/runtime/random.js';
 import { pageWrites } from '../../src/slot/checkpoint/checkpoint-batch.js';
 import { keyInState, stateRange } from '../../src/slot/model/key-encoding.js';
-import { BODY_LIMITS, type Generation, generationOfNumbers } from '../../src/slot/model/value-body.js';
-import { type PageOfGeneration, PagePool } from '../../src/slot/state/pool/page-pool.js';
-import { type PageHandle, PagesOfGeneration } from '../../src/slot/state/values/paged-collections.js';
+import { BODY_LIMITS, createGeneration, type Generation } from '../../src/slot/model/value-body.js';
+import { type PageId, PagePool } from '../../src/slot/state/pool/page-pool.js';
+import { GenerationPages, type PageWriter } from '../../src/slot/state/values/paged-collections.js';
 import { OrderedTree } from '../../src/slot/tree/ordered-tree.js';
 import { decodePage } from '../../src/slot/tree/page.js';
 import { PositionalTree } from '../../src/slot/tree/positional-tree.js';
 import { EMPTY_ROOT, type Pages, type TreePage, type TreeRoot } from '../../src/slot/tree/tree.js';
 import type { Engine, EngineWrite } from '../../src/storage/engine/engine.js';
-import { allRows } from '../../src/storage/engine/rows.js';
+import { readAllRows } from '../../src/storage/engine/rows.js';
 import { checkTree } from './tree-check.js';
 import { PageStore } from './tree-store.js';
 
@@ -87,7 +87,7 @@ class TreeGeneration<Tree extends { root: TreeRoot }> {
   ) {
     this.random = seededRandom(seed, kind.width);
     this.target = TARGETS[this.random.below(TARGETS.length)]!;
-    this.generation = generationOfNumbers(1, 0, this.random.below(100));
+    this.generation = createGeneration(1, 0, this.random.below(100));
   }
 
   async run(): Promise<void> {
@@ -97,18 +97,18 @@ class TreeGeneration<Tree extends { root: TreeRoot }> {
       await this.finish();
       await this.end();
       await this.clear();
-    } catch (why) {
-      throw new Error(`seed ${this.seed}: ${String(why)}`, { cause: why });
+    } catch (error) {
+      throw new Error(`seed ${this.seed}: ${String(error)}`, { cause: error });
     }
   }
 
   private async step(): Promise<void> {
-    const dice = this.random.below(20);
-    if (dice < 14) await this.operate();
-    else if (dice < 16)
+    const rng = this.random.below(20);
+    if (rng < 14) await this.operate();
+    else if (rng < 16)
       this.pool.evict(this.random.below(this.pool.bytes + 1), new Set(), Number.POSITIVE_INFINITY);
-    else if (dice < 17) await this.save();
-    else if (dice < 19) await this.finish();
+    else if (rng < 17) await this.save();
+    else if (rng < 19) await this.finish();
     else await this.end();
   }
 
@@ -125,14 +125,14 @@ class TreeGeneration<Tree extends { root: TreeRoot }> {
       const run = new PoolRun(this.pool);
       try {
         const tree = this.kind.tree(
-          new PagesOfGeneration(run, this.generation, [this.root]),
+          new GenerationPages(run, this.generation, [this.root]),
           this.root,
           this.target,
         );
-        const answer = operation(tree);
+        const reply = operation(tree);
         this.root = tree.root;
         run.commit();
-        return answer;
+        return reply;
       } catch (thrown) {
         if (!(thrown instanceof Lacks)) throw thrown;
         await this.pool.load(this.disk.engine, this.seed, thrown.needs, () => true);
@@ -190,7 +190,7 @@ class TreeGeneration<Tree extends { root: TreeRoot }> {
   }
 
   private async stored(): Promise<readonly (readonly [Buffer, Buffer])[]> {
-    return allRows(this.disk.engine, stateRange(this.seed));
+    return readAllRows(this.disk.engine, stateRange(this.seed));
   }
 
   /** Others live on the same disk. */
@@ -205,29 +205,29 @@ function rootKey(stateId: number): Buffer {
 }
 
 class Lacks {
-  constructor(readonly needs: readonly PageOfGeneration[]) {}
+  constructor(readonly needs: readonly PageId[]) {}
 }
 
 /** What one run sees and changes. */
-class PoolRun implements PageHandle {
+class PoolRun implements PageWriter {
   readonly limits = BODY_LIMITS;
   private readonly written = new Map<
     string,
-    { readonly at: PageOfGeneration; readonly content: TreePage | undefined }
+    { readonly at: PageId; readonly content: TreePage | undefined }
   >();
 
   constructor(private readonly pool: PagePool) {}
 
   willRead(): void {}
 
-  readPage(at: PageOfGeneration): TreePage {
+  readPage(at: PageId): TreePage {
     const page = this.find(at);
     if (page === undefined) throw new Lacks([at]);
     return page;
   }
 
-  holdsAll(generation: Generation): boolean {
-    return this.pool.holdsAll(generation);
+  isFullyCached(generation: Generation): boolean {
+    return this.pool.isFullyCached(generation);
   }
 
   prefetchPages(generation: Generation, pages: readonly number[]): void {
@@ -235,7 +235,7 @@ class PoolRun implements PageHandle {
     if (needs.length > 0) throw new Lacks(needs);
   }
 
-  writePage(at: PageOfGeneration, content: TreePage | undefined): void {
+  writePage(at: PageId, content: TreePage | undefined): void {
     this.written.set(String(at.page), { at, content });
   }
 
@@ -248,7 +248,7 @@ class PoolRun implements PageHandle {
       this.pool.publish(at.generation, new Map([[at.page, content]]), Number.POSITIVE_INFINITY);
   }
 
-  private find(at: PageOfGeneration): TreePage | undefined {
+  private find(at: PageId): TreePage | undefined {
     return this.written.get(String(at.page))?.content ?? this.pool.find(at);
   }
 }
@@ -265,8 +265,8 @@ const ORDERED: Kind<OrderedTree> = {
     const key = Buffer.from(random.below(120).toString(5).padStart(random.below(6), '0'));
     const below = rows.filter((row) => Buffer.compare(row[0]!, key) < 0).length;
     const before = rows[below]?.[0]?.equals(key) ? rows[below]?.[1] : undefined;
-    const dice = random.below(12);
-    if (dice < 6) {
+    const rng = random.below(12);
+    if (rng < 6) {
       const value = valueFrom(random);
       return {
         rows: rows.toSpliced(below, before === undefined ? 0 : 1, [key, value]),
@@ -274,12 +274,12 @@ const ORDERED: Kind<OrderedTree> = {
         expected: before,
       };
     }
-    if (dice < 9) {
+    if (rng < 9) {
       const after = before === undefined ? rows : rows.toSpliced(below, 1);
       return { rows: after, run: (tree) => tree.delete(key), expected: before };
     }
-    if (dice === 9) return deletedRange(rows, random);
-    if (dice === 10) {
+    if (rng === 9) return deletedRange(rows, random);
+    if (rng === 10) {
       const found = before !== undefined;
       return { rows, run: (tree) => tree.rank(key), expected: { rank: below, found } };
     }
@@ -297,27 +297,27 @@ const POSITIONAL: Kind<PositionalTree> = {
     const rank = rankIn(rows, random);
     const values = Array.from({ length: 1 + random.below(6) }, () => valueFrom(random));
     const added = values.map((value) => [value]);
-    const dice = random.below(12);
-    if (dice < 3) {
+    const rng = random.below(12);
+    if (rng < 3) {
       return {
         rows: rows.toSpliced(rank, 0, ...added),
         run: (tree) => tree.insertAt(rank, values),
         expected: undefined,
       };
     }
-    if (dice < 6)
+    if (rng < 6)
       return { rows: [...rows, ...added], run: (tree) => tree.pushLast(values), expected: undefined };
-    if (dice < 8) {
+    if (rng < 8) {
       const before = rows[rank]?.[0];
       const after = before === undefined ? rows : rows.toSpliced(rank, 1);
       return { rows: after, run: (tree) => tree.removeAt(rank), expected: before };
     }
-    if (dice < 10) {
+    if (rng < 10) {
       const before = rows[rank]?.[0];
       const after = before === undefined ? rows : rows.with(rank, [values[0]!]);
       return { rows: after, run: (tree) => tree.setAt(rank, values[0]!), expected: before };
     }
-    if (dice === 10) return deletedRange(rows, random);
+    if (rng === 10) return deletedRange(rows, random);
     const expected = rows.slice(rank, rank + 20).map(([value]) => value);
     return { rows, run: (tree) => [...tree.ascend(rank, Math.min(rank + 20, tree.count))], expected };
   },

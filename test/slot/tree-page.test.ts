@@ -2,16 +2,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { compareAt, listOf } from '../../src/slot/tree/byte-list.js';
+import { byteListOf, compareAt } from '../../src/slot/tree/byte-list.js';
 import {
-  childOfKey,
+  cellCount,
   decodePage,
   encodePage,
+  findChildIndex,
+  findKeyIndex,
   type InnerPage,
-  rowOfKey,
-  rowsOf,
-  samePage,
-  separatorOf,
+  pagesEqual,
+  shortestSeparator,
   type TreePage,
 } from '../../src/slot/tree/page.js';
 import { FormatError } from '../../src/util/bytes.js';
@@ -24,9 +24,13 @@ const rows = { minLength: 1, maxLength: 30 } as const;
 
 const leafOfValues = fc
   .array(string, rows)
-  .map((values): TreePage => ({ kind: 'leaf', width: 1, strings: listOf(values) }));
+  .map((values): TreePage => ({ kind: 'leaf', width: 1, strings: byteListOf(values) }));
 const leafOfKeys = distinct(1).map((keys): TreePage => {
-  return { kind: 'leaf', width: 2, strings: listOf(keys.flatMap((key, i) => [key, Buffer.alloc(i, 'v')])) };
+  return {
+    kind: 'leaf',
+    width: 2,
+    strings: byteListOf(keys.flatMap((key, i) => [key, Buffer.alloc(i, 'v')])),
+  };
 });
 const child = fc.tuple(fc.integer({ min: 1, max: 0xffffffff }), fc.integer({ min: 1, max: 2 ** 40 }));
 const inner = fc
@@ -37,7 +41,7 @@ const inner = fc
       kind: 'inner',
       children: children.map(([number]) => number),
       counts: children.map(([, count]) => count),
-      separators: separators && listOf(separators),
+      separators: separators && byteListOf(separators),
     };
   });
 const page = fc.oneof(leafOfValues, leafOfKeys, inner);
@@ -46,7 +50,7 @@ test('a page comes back as it was written', () => {
   fc.assert(
     fc.property(page, (one) => {
       const bytes = encodePage(one);
-      assert.ok(samePage(decodePage(bytes), one));
+      assert.ok(pagesEqual(decodePage(bytes), one));
       assert.deepEqual(encodePage(decodePage(bytes)), bytes);
     }),
     { numRuns: 500 },
@@ -56,14 +60,17 @@ test('a page comes back as it was written', () => {
 test('the format is part of what is on disk', () => {
   const bytes = (...texts: string[]): Buffer[] => texts.map((text) => Buffer.from(text));
   const pages: [TreePage, string][] = [
-    [{ kind: 'leaf', width: 1, strings: listOf(bytes('ab', '')) }, '010002' + '0200' + '6162'],
-    [{ kind: 'leaf', width: 2, strings: listOf(bytes('a', 'x', 'b', '')) }, '010102' + '01010100' + '617862'],
+    [{ kind: 'leaf', width: 1, strings: byteListOf(bytes('ab', '')) }, '010002' + '0200' + '6162'],
+    [
+      { kind: 'leaf', width: 2, strings: byteListOf(bytes('a', 'x', 'b', '')) },
+      '010102' + '01010100' + '617862',
+    ],
     [
       { kind: 'inner', children: [7, 300], counts: [1, 128], separators: undefined },
       '010202' + '0701' + 'ac028001',
     ],
     [
-      { kind: 'inner', children: [7, 9], counts: [1, 2], separators: listOf(bytes('', 'm')) },
+      { kind: 'inner', children: [7, 9], counts: [1, 2], separators: byteListOf(bytes('', 'm')) },
       '010302' + '0701' + '0902' + '0001' + '6d',
     ],
   ];
@@ -90,11 +97,11 @@ test('what contradicts itself is refused', () => {
     return {
       kind: 'leaf',
       width: 2,
-      strings: listOf(keys.flatMap((k) => [Buffer.from(k), Buffer.alloc(0)])),
+      strings: byteListOf(keys.flatMap((k) => [Buffer.from(k), Buffer.alloc(0)])),
     };
   };
   const innerOf = (part: Partial<InnerPage>): TreePage => {
-    const separators = listOf([Buffer.alloc(0), Buffer.from('m')]);
+    const separators = byteListOf([Buffer.alloc(0), Buffer.from('m')]);
     return { kind: 'inner', children: [1, 2], counts: [1, 1], separators, ...part };
   };
   const wrong: Record<string, TreePage> = {
@@ -106,8 +113,10 @@ test('what contradicts itself is refused', () => {
     'a page number beyond 32 bits': innerOf({ children: [2 ** 32, 2] }),
     'a child without entries': innerOf({ counts: [1, 0] }),
     'too many entries': innerOf({ counts: [Number.MAX_SAFE_INTEGER, 1] }),
-    'a bound before the first child': innerOf({ separators: listOf([Buffer.from('a'), Buffer.from('m')]) }),
-    'a separator that is empty': innerOf({ separators: listOf([Buffer.alloc(0), Buffer.alloc(0)]) }),
+    'a bound before the first child': innerOf({
+      separators: byteListOf([Buffer.from('a'), Buffer.from('m')]),
+    }),
+    'a separator that is empty': innerOf({ separators: byteListOf([Buffer.alloc(0), Buffer.alloc(0)]) }),
   };
   for (const [name, one] of Object.entries(wrong)) {
     assert.throws(() => decodePage(encodePage(one)), FormatError, name);
@@ -130,12 +139,12 @@ test('mutated bytes and noise are read as a page that means the same when writte
       let one: TreePage;
       try {
         one = decodePage(bytes);
-      } catch (why) {
-        assert.ok(why instanceof FormatError, String(why));
+      } catch (error) {
+        assert.ok(error instanceof FormatError, String(error));
         return;
       }
-      assert.ok(rowsOf(one) > 0);
-      assert.ok(samePage(decodePage(encodePage(one)), one));
+      assert.ok(cellCount(one) > 0);
+      assert.ok(pagesEqual(decodePage(encodePage(one)), one));
     }),
     { numRuns: 3000 },
   );
@@ -157,7 +166,7 @@ test('strings compare bytewise, short ones, long ones, and those that differ lat
     .map(([length, end]) => Buffer.from([...Buffer.alloc(length), ...end]));
   fc.assert(
     fc.property(fc.oneof(near, string), fc.oneof(near, string), (a, b) => {
-      assert.equal(Math.sign(compareAt(listOf([b, a]), 1, b)), Buffer.compare(a, b));
+      assert.equal(Math.sign(compareAt(byteListOf([b, a]), 1, b)), Buffer.compare(a, b));
     }),
     { numRuns: 1000 },
   );
@@ -168,7 +177,7 @@ test('a separator is the shortest that parts two keys', () => {
     fc.property(string, string, (a, b) => {
       const [below, above] = ascending([a, b]) as [Buffer, Buffer];
       if (below.equals(above)) return;
-      const separator = separatorOf(below, above);
+      const separator = shortestSeparator(below, above);
       assert.ok(Buffer.compare(below, separator) < 0 && Buffer.compare(separator, above) <= 0);
       const shorter = above.subarray(0, separator.length - 1);
       assert.ok(Buffer.compare(below, shorter) >= 0);
@@ -180,11 +189,14 @@ test('a key is looked for where it belongs', () => {
   fc.assert(
     fc.property(distinct(1), string, (keys, key) => {
       const below = keys.filter((one) => Buffer.compare(one, key) < 0).length;
-      const strings = listOf(keys.flatMap((one) => [one, one]));
-      assert.equal(rowOfKey({ kind: 'leaf', width: 2, strings }, key), below);
+      const strings = byteListOf(keys.flatMap((one) => [one, one]));
+      assert.equal(findKeyIndex({ kind: 'leaf', width: 2, strings }, key), below);
       const bounds = [Buffer.alloc(0), ...keys.filter((one) => one.length > 0)];
       const children = bounds.map((_, i) => i + 1);
-      const at = childOfKey({ kind: 'inner', children, counts: children, separators: listOf(bounds) }, key);
+      const at = findChildIndex(
+        { kind: 'inner', children, counts: children, separators: byteListOf(bounds) },
+        key,
+      );
       assert.ok(Buffer.compare(bounds[at]!, key) <= 0);
       assert.ok(at === bounds.length - 1 || Buffer.compare(key, bounds[at + 1]!) < 0);
     }),

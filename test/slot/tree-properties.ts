@@ -77,14 +77,14 @@ class Subject<Tree extends { root: TreeRoot }, Row> {
   /** Cold and warm do the same; a single operation on a cold tree is run depth + 2 times at most. */
   does<T>(operation: (tree: Tree) => T, expected: T, pagesRead: 'few' | 'many' = 'few'): void {
     const { root } = this;
-    const act = (pages: Pages): { answer: T; root: TreeRoot } => {
+    const act = (pages: Pages): { reply: T; root: TreeRoot } => {
       const tree = this.treeOn(pages, root);
-      const answer = operation(tree);
-      return { answer, root: tree.root };
+      const reply = operation(tree);
+      return { reply, root: tree.root };
     };
     const cold = this.store.cold(act);
     const warm = this.store.warm(act);
-    assert.deepEqual(warm.result.answer, expected);
+    assert.deepEqual(warm.result.reply, expected);
     assert.deepEqual(cold.result, warm.result);
     assert.deepEqual(cold.effects, warm.effects);
     if (pagesRead === 'few')

@@ -5,7 +5,7 @@
  * are never given twice.
  */
 import assert from 'node:assert/strict';
-import { encodePage, type PageNumber, samePage, type TreePage } from '../../src/slot/tree/page.js';
+import { encodePage, type PageNumber, pagesEqual, type TreePage } from '../../src/slot/tree/page.js';
 import { type Pages, READ_AHEAD_PAGES_MAX } from '../../src/slot/tree/tree.js';
 
 /** What a run lacks; the tree must let it pass. */
@@ -47,10 +47,13 @@ export class PageStore {
       const run = new Run(this, loaded);
       try {
         return run.outcome(operation(run), runs);
-      } catch (why) {
-        if (!(why instanceof Fault)) throw why;
-        assert.ok(why.needs.length > 0 && why.needs.length <= READ_AHEAD_PAGES_MAX, 'a fault names a group');
-        for (const page of why.needs) loaded.add(page);
+      } catch (error) {
+        if (!(error instanceof Fault)) throw error;
+        assert.ok(
+          error.needs.length > 0 && error.needs.length <= READ_AHEAD_PAGES_MAX,
+          'a fault names a group',
+        );
+        for (const page of error.needs) loaded.add(page);
       }
     }
   }
@@ -79,7 +82,7 @@ class Run implements Pages {
 
   write(page: PageNumber, content: TreePage): void {
     if (!this.born.has(page) || this.written.has(page)) {
-      assert.ok(!samePage(this.contentOf(page), content), `page ${page} is written as it was`);
+      assert.ok(!pagesEqual(this.contentOf(page), content), `page ${page} is written as it was`);
     }
     this.written.set(page, content);
   }

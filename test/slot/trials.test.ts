@@ -4,9 +4,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seededRandom } from '../../src/runtime/random.js';
 import { stateMachine } from '../../src/scripting/state-machine.js';
-import { NeedsLog } from '../../src/slot/model/txn.js';
-import { Trials } from '../../src/slot/read-only-fast-path.js';
-import { TrialTxn } from '../../src/slot/state/read-only-txn.js';
+import { WriteAttempted } from '../../src/slot/model/txn.js';
+import { ReadOnlyFastPath } from '../../src/slot/read-only-fast-path.js';
+import { ReadOnlyTxn } from '../../src/slot/state/read-only-txn.js';
 import { show } from '../commands/harness.js';
 import { shownBy } from '../commands/shown.js';
 import { Group, type Member } from './group.js';
@@ -28,23 +28,23 @@ test('a write that changes nothing costs no entry, and sees what its session has
   assert.equal(entries(leader), before);
   for (const line of ['set a 1', 'del a', 'del a']) group.ask(leader, 'write', line);
   await group.clock.pass(300);
-  assert.deepEqual(group.answers, ['del a -> 0', 'set a 1 -> ok', 'del a -> 1', 'del a -> 0']);
+  assert.deepEqual(group.replies, ['del a -> 0', 'set a 1 -> ok', 'del a -> 1', 'del a -> 0']);
   assert.ok(entries(leader) > before);
   for (const { slot } of group.members) assert.equal(slot.state.keys, 0);
 });
 
 test('what would write is tried less and less often, until it reads again', () => {
-  const trials = new Trials();
+  const trials = new ReadOnlyFastPath();
   const callsUntilTried = (): number => {
-    for (let calls = 1; ; calls++) if (trials.isDue('eval')) return calls;
+    for (let calls = 1; ; calls++) if (trials.shouldTry('eval')) return calls;
   };
   const waits = Array.from({ length: 10 }, () => {
-    trials.wouldWrite('eval');
+    trials.recordWrite('eval');
     return callsUntilTried();
   });
   assert.deepEqual(waits, [2, 4, 8, 16, 32, 64, 128, 256, 256, 256]);
-  trials.hasRead('eval');
-  assert.ok(trials.isDue('eval') && trials.isDue('eval'));
+  trials.recordReadOnly('eval');
+  assert.ok(trials.shouldTry('eval') && trials.shouldTry('eval'));
 });
 
 const SCRIPT = "if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end return 0";
@@ -72,18 +72,25 @@ test('commands that may only read are answered by a trial exactly if they do', a
   await home.open();
   const words = (argv: readonly string[]): Buffer[] => argv.map((word) => Buffer.from(word));
   const commands = [words(['set', 'text', 'v']), words(['rpush', 'numbers', '3', '1', '2'])];
-  await home.append({ rules: 2, timeMs: 1, seedHigh: 1, seedLow: 1, groups: [{ kind: 'lone', commands }] });
+  await home.append({
+    featureLevel: 2,
+    timeMs: 1,
+    seedHigh: 1,
+    seedLow: 1,
+    bodies: [{ kind: 'lone', commands }],
+  });
   for (const [argv, expected] of LINES) {
-    const txn = new TrialTxn(home.state, 1, {}, 1);
+    const txn = new ReadOnlyTxn(home.state, 1, {}, 1);
     const run = (): string =>
       show(
-        stateMachine.apply(txn, words(argv), { nowMs: 1, random: seededRandom(1), index: 0, rules: 5 }).reply,
+        stateMachine.apply(txn, words(argv), { nowMs: 1, random: seededRandom(1), index: 0, featureLevel: 5 })
+          .reply,
       );
-    if (expected === undefined) assert.throws(run, NeedsLog, argv.join(' '));
+    if (expected === undefined) assert.throws(run, WriteAttempted, argv.join(' '));
     else if (expected === 'error') assert.match(run(), /WRONGTYPE/);
     else assert.equal(run(), expected);
     const isStatic = ['sort', 'bitfield'].includes(argv[0]!);
-    if (isStatic) assert.equal(stateMachine.mayOnlyRead(words(argv)) !== undefined, expected !== undefined);
+    if (isStatic) assert.equal(stateMachine.fastPathKey(words(argv)) !== undefined, expected !== undefined);
   }
   assert.equal(home.state.keys, 2);
 });

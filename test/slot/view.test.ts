@@ -2,27 +2,27 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seededRandom } from '../../src/runtime/random.js';
-import { EntryRun } from '../../src/slot/apply/entry-execution.js';
+import { EntryExecution } from '../../src/slot/apply/entry-execution.js';
 import { encodeEntry } from '../../src/slot/model/log-entry.js';
-import type { CommandGroup } from '../../src/slot/model/request-body.js';
+import type { CommandBatch } from '../../src/slot/model/request-body.js';
 import { toKeyRecord } from '../../src/slot/state/pool/cached-record.js';
 import { ReadView } from '../../src/slot/state/view.js';
 import { faultOf, Home } from './home.js';
 import { argv, tinyMachine } from './tiny-machine.js';
 
-const lone = (...lines: string[]): CommandGroup => ({ kind: 'lone', commands: lines.map(argv) });
-const atomic = (...lines: string[]): CommandGroup => ({ kind: 'atomic', commands: lines.map(argv) });
-const entry = (timeMs: number, ...groups: CommandGroup[]) => ({
-  rules: 1,
+const lone = (...lines: string[]): CommandBatch => ({ kind: 'lone', commands: lines.map(argv) });
+const atomic = (...lines: string[]): CommandBatch => ({ kind: 'atomic', commands: lines.map(argv) });
+const entry = (timeMs: number, ...bodies: CommandBatch[]) => ({
+  featureLevel: 1,
   timeMs,
   seedHigh: 3,
   seedLow: 4,
-  groups,
+  bodies,
 });
 
 /** All is in the engine, nothing in memory. */
 async function cold(home: Home): Promise<void> {
-  await home.bag.until(home.checkpointer.round());
+  await home.bag.until(home.checkpointer.runRound());
   home.state.evict(0);
 }
 
@@ -38,10 +38,10 @@ test('an atomic group that faults has published nothing; a lone command that is 
   await cold(home);
   // `boom` is told to nobody beforehand, so its key is met cold in the middle of the run.
   const data = encodeEntry(entry(2, lone('set a 10'), atomic('set a 11', 'scan 0 10', 'del b')));
-  const run = new EntryRun(home.state, tinyMachine, data, 2);
-  assert.ok(run.go()?.every(({ kind }) => kind === 'record'));
+  const run = new EntryExecution(home.state, tinyMachine, data, 2);
+  assert.ok(run.resume()?.every(({ kind }) => kind === 'record'));
   await home.bag.until(home.state.load([Buffer.from('a'), Buffer.from('b')]));
-  assert.equal(run.go()?.[0]?.kind, 'range');
+  assert.equal(run.resume()?.[0]?.kind, 'range');
   assert.equal(home.state.keys, 2);
   const inMemory = home.state.find('a');
   assert.ok(inMemory !== undefined && inMemory !== 'absent');

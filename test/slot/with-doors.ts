@@ -46,15 +46,15 @@ export abstract class WithDoors {
   abstract put(key: Buffer, record: KeyRecord): void;
   abstract delete(key: Buffer): boolean;
 
-  blindly<Result>(run: () => Result): Result {
+  dryRun<Result>(run: () => Result): Result {
     return run();
   }
 
-  mark(): string {
+  takeReadVersion(): string {
     return '1:0:Infinity';
   }
 
-  isQuiet(): boolean {
+  isSlotUnchanged(): boolean {
     return true;
   }
 
@@ -68,13 +68,13 @@ export abstract class WithDoors {
     return isShort ? record.value.toString('latin1') : undefined;
   }
 
-  claim(): void {}
+  claimKeys(): void {}
 
   rows(): never {
     throw new Error('no slot, no units over several');
   }
 
-  takeOver(): never {
+  applyWriteSet(): never {
     return this.rows();
   }
 
@@ -151,9 +151,9 @@ export abstract class WithDoors {
     return copyKey(this, from, to);
   }
 
-  metDeadFields(): void {}
+  onExpiredFields(): void {}
 
-  holdsAll(): boolean {
+  isFullyCached(): boolean {
     return true;
   }
 

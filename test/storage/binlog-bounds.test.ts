@@ -20,9 +20,9 @@ async function onDisk(run: (files: Files) => Promise<void>): Promise<void> {
 test('a log that rolls and a purge at the same time take back nothing of what the other says', async () => {
   await onDisk(async (files) => {
     const bounds = new BoundsWriter(files, { oldest: 8, newest: 17 });
-    await Promise.all([bounds.change({ newest: 18 }), bounds.change({ oldest: 9 })]);
+    await Promise.all([bounds.update({ newest: 18 }), bounds.update({ oldest: 9 })]);
     assert.deepEqual(await readBounds(files), { oldest: 9, newest: 18 });
-    await Promise.all([bounds.change({ oldest: 10 }), bounds.change({ newest: 19 })]);
+    await Promise.all([bounds.update({ oldest: 10 }), bounds.update({ newest: 19 })]);
     assert.deepEqual(await readBounds(files), { oldest: 10, newest: 19 });
   });
 });
@@ -30,14 +30,14 @@ test('a log that rolls and a purge at the same time take back nothing of what th
 test('what could not be written is not said later either: the segment was given up', async () => {
   await onDisk(async (files) => {
     let isFull = false;
-    const writeWhole: Files['writeWhole'] = (path, bytes) =>
-      isFull ? Promise.reject(new Error('no room')) : files.writeWhole(path, bytes);
-    const bounds = new BoundsWriter({ ...files, writeWhole }, { oldest: 1, newest: 1 });
+    const writeFileAtomic: Files['writeFileAtomic'] = (path, bytes) =>
+      isFull ? Promise.reject(new Error('no room')) : files.writeFileAtomic(path, bytes);
+    const bounds = new BoundsWriter({ ...files, writeFileAtomic }, { oldest: 1, newest: 1 });
     isFull = true;
-    await assert.rejects(bounds.change({ newest: 2 }), /no room/);
+    await assert.rejects(bounds.update({ newest: 2 }), /no room/);
     isFull = false;
-    await bounds.change({ oldest: 1 });
+    await bounds.update({ oldest: 1 });
     assert.deepEqual(await readBounds(files), { oldest: 1, newest: 1 });
-    assert.equal(String(await files.readWhole(BOUNDS_FILE)), '{"oldest":1,"newest":1}\n');
+    assert.equal(String(await files.readFile(BOUNDS_FILE)), '{"oldest":1,"newest":1}\n');
   });
 });

@@ -7,8 +7,8 @@ import { SEGMENT_HEADER_BYTES } from '../../src/storage/binlog/segment.js';
 import { SimFiles } from '../sim/sim-files.js';
 import { append, descriptor, hardState, open, run } from './log-model.js';
 
-const byCatalogue = { segmentBytes: 1000, binlogBytesMax: 1e9, readWholeBytesMax: 0 };
-const byFrames = { ...byCatalogue, readWholeBytesMax: 1e9 };
+const byCatalogue = { segmentBytes: 1000, binlogBytesMax: 1e9, fullScanBytesMax: 0 };
+const byFrames = { ...byCatalogue, fullScanBytesMax: 1e9 };
 const noPause = () => Promise.resolve();
 
 /** A mark's state holds what the mark says. */
@@ -27,8 +27,8 @@ async function written(seed: number): Promise<SimFiles> {
     const kind = random.below(12);
     if (kind === 0) {
       log.last = log.start = last + random.below(5);
-      const mark = Buffer.from(`mark ${term}`);
-      await binlog.append([{ kind: 'snapshot', replicaId, index: log.start, term, mark }]);
+      const metadata = Buffer.from(`mark ${term}`);
+      await binlog.append([{ kind: 'snapshot', replicaId, index: log.start, term, metadata }]);
     } else {
       const first = kind === 1 ? start + 1 + random.below(last - start + 1) : last + 1;
       log.last = first + random.below(4);
@@ -42,8 +42,8 @@ async function written(seed: number): Promise<SimFiles> {
   return files.incarnation();
 }
 
-const told = ({ replicas, damage }: OpenedBinlog): unknown => ({
-  damage,
+const told = ({ replicas, corruption }: OpenedBinlog): unknown => ({
+  corruption,
   // How many runs there are may differ, for a run does not go on where a catalogue ended one.
   replicas: [...replicas.values()].map(({ runs, ...replica }) => ({ ...replica, last: runs.at(-1)?.last })),
 });
@@ -83,12 +83,12 @@ test('damage behind a catalogue is found while the node runs, and told by each s
     const files = await plain('votes');
     files.corrupt(SEGMENT, change);
     const first = await open(files, undefined, byCatalogue);
-    assert.deepEqual(first.damage, []);
+    assert.deepEqual(first.corruption, []);
     await assert.rejects(first.scrub(noPause), /damage in binlog\/00000002\.seg/);
     for (let start = 2; start < 5; start++) {
       const next = await open(files.incarnation(), undefined, byCatalogue);
-      assert.match(next.damage.join(), /00000002\.seg/, `start ${start}`);
-      assert.notEqual(next.replicas.get(1)!.damaged, undefined);
+      assert.match(next.corruption.join(), /00000002\.seg/, `start ${start}`);
+      assert.notEqual(next.replicas.get(1)!.corruptionReason, undefined);
     }
   }
 });
@@ -97,7 +97,7 @@ test('damage among entries that are wanted, or a segment that is too short, is t
   for (const change of [rot, shorten]) {
     const files = await plain('entries');
     files.corrupt(SEGMENT, change);
-    assert.match((await open(files, undefined, byCatalogue)).damage.join(), /00000002\.seg/);
+    assert.match((await open(files, undefined, byCatalogue)).corruption.join(), /00000002\.seg/);
   }
 });
 

@@ -25,7 +25,7 @@ async function framesOf(
   files: SimFiles,
   path = FIRST,
 ): Promise<{ start: number; end: number; replicaId: number }[]> {
-  const bytes = (await files.readWhole(path))!;
+  const bytes = (await files.readFile(path))!;
   const frames: { start: number; end: number; replicaId: number }[] = [];
   for (let at = SEGMENT_HEADER_BYTES; at < bytes.length; ) {
     const frame = parseFrame(bytes, at, Number.parseInt(path.slice(7), 10));
@@ -36,9 +36,9 @@ async function framesOf(
   return frames;
 }
 
-function damagedOf({ replicas }: OpenedBinlog): number[] {
+function corruptOf({ replicas }: OpenedBinlog): number[] {
   return [...replicas.values()]
-    .filter(({ damaged }) => damaged !== undefined)
+    .filter(({ corruptionReason }) => corruptionReason !== undefined)
     .map(({ replicaId }) => replicaId);
 }
 
@@ -61,7 +61,7 @@ test('the last frame torn at every byte: cut, nothing before it lost, and the lo
         return Buffer.concat([bytes.subarray(0, length), rest === 'nothing' ? Buffer.alloc(0) : tail]);
       });
       const opened = await open(files, undefined, one);
-      assert.deepEqual(damagedOf(opened), []);
+      assert.deepEqual(corruptOf(opened), []);
       assert.deepEqual(opened.replicas.get(1)!.entries, run(1, 3, 1));
       await opened.binlog.append([append(1, run(4, 4, 2))]);
       await opened.binlog.close();
@@ -80,7 +80,7 @@ test('a batch torn in its middle is cut from there, although later frames of it 
   const frames = await framesOf(files);
   files.corrupt(FIRST, (bytes) => bytes.fill(0, frames[4]!.start, frames[4]!.end));
   const opened = await open(files, undefined, one);
-  assert.deepEqual(damagedOf(opened), []);
+  assert.deepEqual(corruptOf(opened), []);
   assert.ok(opened.tornBytes > 0);
   assert.deepEqual(
     [1, 2, 3].map((id) => opened.replicas.get(id)!.lastIndex),
@@ -104,8 +104,8 @@ test('a rotten payload before a later batch damages the replica it names and nob
       const files = await written(batches);
       files.corrupt(FIRST, flip(at));
       const opened = await open(files, undefined, one);
-      assert.deepEqual(damagedOf(opened), [victim]);
-      assert.equal(opened.damage.length, 1);
+      assert.deepEqual(corruptOf(opened), [victim]);
+      assert.equal(opened.corruption.length, 1);
       assert.deepEqual(opened.replicas.get(victim)!.entries, []);
     }
   }
@@ -125,7 +125,7 @@ test('a rotten header may have been anyone of those who lived then', async () =>
     files.corrupt(FIRST, flip(at));
     const opened = await open(files, undefined, one);
     // Bytes 4 to 7 are the CRC: the header still tells whose frame it was. Either way it is replica 1 alone: 2 is dead, 3 unborn.
-    assert.deepEqual(damagedOf(opened), [1]);
+    assert.deepEqual(corruptOf(opened), [1]);
     assert.deepEqual(opened.replicas.get(3)!.entries, run(1, 1, 4));
     assert.equal(opened.replicas.get(2)!.tombstone?.toString(), 'gone');
   }
@@ -138,7 +138,7 @@ test('a zeroed page in the middle is damage, though zeros can be a clean end', a
   const files = await written(batches);
   files.corrupt(FIRST, (bytes) => bytes.fill(0, 1024, 1536));
   const opened = await open(files, undefined, one);
-  assert.deepEqual(damagedOf(opened), [1, 2]);
+  assert.deepEqual(corruptOf(opened), [1, 2]);
   assert.ok(opened.binlog.lastReplicaId > 2, 'ids that may have been given out there are skipped');
 });
 
@@ -151,16 +151,16 @@ test('an earlier segment that lost its tail, even at a frame boundary, is found 
     const files = await written(batches, small);
     const end = frames[kept - 1]?.end ?? SEGMENT_HEADER_BYTES;
     files.corrupt('binlog/00000002.seg', (bytes) => bytes.subarray(0, end));
-    assert.deepEqual(damagedOf(await open(files, undefined, small)), [1], `${kept} frames kept`);
+    assert.deepEqual(corruptOf(await open(files, undefined, small)), [1], `${kept} frames kept`);
   }
   for (const name of ['00000002.seg', '00000003.seg']) {
     const files = await written(batches, small);
     await files.remove(`binlog/${name}`);
-    assert.deepEqual(damagedOf(await open(files, undefined, small)), [1], `${name} missing`);
+    assert.deepEqual(corruptOf(await open(files, undefined, small)), [1], `${name} missing`);
   }
   const files = await written(batches, small);
   files.corrupt('binlog/00000002.seg', flip(3));
-  assert.deepEqual(damagedOf(await open(files, undefined, small)), [1], 'a rotten header');
+  assert.deepEqual(corruptOf(await open(files, undefined, small)), [1], 'a rotten header');
 });
 
 test('the oldest segment, the newest, or all of them taken away: found, at every start until what they held is given up', async () => {
@@ -175,13 +175,13 @@ test('the oldest segment, the newest, or all of them taken away: found, at every
     const files = await written(batches, small);
     for (const name of gone) await files.remove(`binlog/${name}`);
     const opened = await open(files, undefined, small);
-    assert.deepEqual(damagedOf(opened), gone === names ? [] : [1], `${gone}`);
+    assert.deepEqual(corruptOf(opened), gone === names ? [] : [1], `${gone}`);
     assert.equal(opened.replicasMayBeMissing, true);
     // The log goes on behind the gap, and does not fill it.
     await opened.binlog.append([descriptor(opened.binlog.lastReplicaId + 1)]);
     await opened.binlog.close();
     const again = await open(files.incarnation(), undefined, small);
-    assert.deepEqual(damagedOf(again), gone === names ? [] : [1], `${gone}, at the next start`);
+    assert.deepEqual(corruptOf(again), gone === names ? [] : [1], `${gone}, at the next start`);
     assert.equal(again.replicasMayBeMissing, true);
   }
 });
@@ -195,7 +195,7 @@ test('segments that purge has taken away are not missed', async () => {
   await binlog.purge();
   await binlog.close();
   assert.ok((await files.list('binlog')).length < 4);
-  assert.deepEqual((await open(files.incarnation(), undefined, small)).damage, []);
+  assert.deepEqual((await open(files.incarnation(), undefined, small)).corruption, []);
   const [oldest] = await files.list('binlog');
   await files.remove(`binlog/${oldest}`);
   assert.equal((await open(files.incarnation(), undefined, small)).replicasMayBeMissing, true);
@@ -207,7 +207,7 @@ test('a last segment that was never used is dropped, whatever its torn header lo
     const file = await files.create('binlog/00000002.seg');
     await file.append([left]);
     const opened = await open(files, undefined, one);
-    assert.deepEqual(damagedOf(opened), []);
+    assert.deepEqual(corruptOf(opened), []);
     assert.deepEqual(await files.list('binlog'), ['00000001.seg']);
     await opened.binlog.append([append(1, run(3, 3, 1))]);
   }
@@ -227,22 +227,24 @@ test('any single changed bit is harmless, or reported, or cut from the last batc
     files.corrupt(FIRST, flip(at));
     const opened = await open(files, undefined, one);
     for (const [id, replica] of opened.replicas) {
-      if (replica.damaged !== undefined) continue;
+      if (replica.corruptionReason !== undefined) continue;
       if (at >= last!.start && id === 1) assert.deepEqual(replica.entries, run(1, 3, 1));
       else assert.deepEqual(replica, whole.replicas.get(id), `byte ${at}`);
     }
-    if (at < last!.start) assert.ok(opened.damage.length > 0, `byte ${at}`);
+    if (at < last!.start) assert.ok(opened.corruption.length > 0, `byte ${at}`);
   }
 });
 
 test('a state ahead of the log, or a log that starts after the state, is damage and not a start', async () => {
   const files = await written([[descriptor(1), append(1, run(1, 5, 1))]]);
   const ahead = await open(files, () => 6, one);
-  assert.match(ahead.replicas.get(1)!.damaged!, /state holds entry 6, the log ends at 5/);
-  await ahead.binlog.append([{ kind: 'snapshot', replicaId: 1, index: 9, term: 2, mark: Buffer.alloc(0) }]);
+  assert.match(ahead.replicas.get(1)!.corruptionReason!, /state holds entry 6, the log ends at 5/);
+  await ahead.binlog.append([
+    { kind: 'snapshot', replicaId: 1, index: 9, term: 2, metadata: Buffer.alloc(0) },
+  ]);
   await ahead.binlog.close();
   const behind = await open(files.incarnation(), () => 4, one);
-  assert.match(behind.replicas.get(1)!.damaged!, /log starts after 9, the state ends at 4/);
+  assert.match(behind.replicas.get(1)!.corruptionReason!, /log starts after 9, the state ends at 4/);
 });
 
 test('damage ends with a tombstone, and until then no segment is purged', async () => {
@@ -254,7 +256,7 @@ test('damage ends with a tombstone, and until then no segment is purged', async 
   files.corrupt(FIRST, flip(frame!.start + 16));
   const pinned: number[] = [];
   const opened = await open(files, undefined, { ...small, onPinned: (id) => pinned.push(id) });
-  assert.deepEqual(damagedOf(opened), [1]);
+  assert.deepEqual(corruptOf(opened), [1]);
   const before = await files.list('binlog');
   for (let i = 0; i < 3; i++) await opened.binlog.purge();
   assert.deepEqual(await files.list('binlog'), before);
@@ -263,5 +265,5 @@ test('damage ends with a tombstone, and until then no segment is purged', async 
   for (let i = 0; i < 3; i++) await opened.binlog.purge();
   assert.ok((await files.list('binlog')).length < before.length);
   await opened.binlog.close();
-  assert.deepEqual(damagedOf(await open(files.incarnation(), undefined, small)), []);
+  assert.deepEqual(corruptOf(await open(files.incarnation(), undefined, small)), []);
 });

@@ -4,7 +4,7 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { BINLOG_FOLDER } from '../../src/storage/binlog/segment.js';
+import { BINLOG_DIRECTORY } from '../../src/storage/binlog/segment.js';
 import { nodeFiles } from '../../src/storage/node-files.js';
 import { append, descriptor, hardState, open, run } from './log-model.js';
 
@@ -18,13 +18,13 @@ test('a log that was never closed opens clean and goes on, over rolls, purges an
     for (const [life, sync] of (['onWrite', 'onCall', 'onWrite'] as const).entries()) {
       const appliedIndexOf = ({ replicaId }: { replicaId: number }): number =>
         replicaId === 1 ? applied : 0;
-      const { binlog, replicas, damage, tornBytes } = await open(
+      const { binlog, replicas, corruption, tornBytes } = await open(
         nodeFiles(root, { sync }),
         appliedIndexOf,
         small,
       );
       left.push(binlog);
-      assert.deepEqual(damage, []);
+      assert.deepEqual(corruption, []);
       assert.equal(tornBytes, 0, 'zeros ahead are a clean end');
       if (life === 0) await binlog.append([descriptor(1), descriptor(2), append(2, run(1, 2, 1))]);
       else assert.equal(replicas.get(1)?.lastIndex, life * 300);
@@ -55,12 +55,12 @@ test('a log that was never closed opens clean and goes on, over rolls, purges an
 test('a small file that a crash left half written beside the segments is gone after the next start', async () => {
   const root = await mkdtemp(join(tmpdir(), 'talus-binlog-'));
   try {
-    await mkdir(join(root, BINLOG_FOLDER));
-    await writeFile(join(root, BINLOG_FOLDER, '.00000001.cat.tmp'), 'half');
+    await mkdir(join(root, BINLOG_DIRECTORY));
+    await writeFile(join(root, BINLOG_DIRECTORY, '.00000001.cat.tmp'), 'half');
     const { binlog } = await open(nodeFiles(root), () => 0, small);
     await binlog.append([descriptor(1)]);
     await binlog.close();
-    assert.deepEqual(await nodeFiles(root).list(BINLOG_FOLDER), ['00000001.seg']);
+    assert.deepEqual(await nodeFiles(root).list(BINLOG_DIRECTORY), ['00000001.seg']);
   } finally {
     await rm(root, { recursive: true });
   }

@@ -1,11 +1,11 @@
 /** The reader for people: names what recovery would find, tells what is in the frames, and changes nothing. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { linesOf, textOfLine } from '../../src/node/disk/binlog-dump.js';
-import { encodeMembershipStep } from '../../src/raft/membership.js';
-import { encodeMark } from '../../src/slot/checkpoint/state-switch.js';
+import { formatDumpLine, frameToLines } from '../../src/node/disk/binlog-dump.js';
+import { encodeMembershipChange } from '../../src/raft/membership.js';
+import { encodeSnapshotRecord } from '../../src/slot/checkpoint/state-switch.js';
 import { encodeEntry } from '../../src/slot/model/log-entry.js';
-import { encodeDescriptor, memberOf } from '../../src/slot/model/replica-descriptor.js';
+import { encodeDescriptor, toMemberId } from '../../src/slot/model/replica-descriptor.js';
 import type { BinlogRecord } from '../../src/storage/binlog/binlog.js';
 import { inspectBinlog } from '../../src/storage/binlog/inspect.js';
 import { SimFiles } from '../sim/sim-files.js';
@@ -18,13 +18,13 @@ async function written(batches: readonly (readonly BinlogRecord[])[], segmentByt
   return files;
 }
 
-async function damageOf(files: SimFiles): Promise<readonly string[]> {
-  return (await inspectBinlog(files, () => {})).damage;
+async function corruptionOf(files: SimFiles): Promise<readonly string[]> {
+  return (await inspectBinlog(files, () => {})).corruption;
 }
 
 async function imageOf(files: SimFiles): Promise<string> {
   const names = await files.list('binlog');
-  const all = await Promise.all(names.map((name) => files.readWhole(`binlog/${name}`)));
+  const all = await Promise.all(names.map((name) => files.readFile(`binlog/${name}`)));
   return names.map((name, i) => `${name}=${all[i]!.toString('hex')}`).join();
 }
 
@@ -35,7 +35,7 @@ test('a whole log is whole, while it is open too', async () => {
     [hardState(2, 4, 9)],
   ]);
   const found = await inspectBinlog(files, () => {});
-  assert.deepEqual([found.damage, found.frames, found.replicas, found.segments], [[], 4, 2, 1]);
+  assert.deepEqual([found.corruption, found.frames, found.replicas, found.segments], [[], 4, 2, 1]);
 });
 
 test('each kind of damage is named with file and place, and nothing is changed by looking', async () => {
@@ -57,13 +57,13 @@ test('each kind of damage is named with file and place, and nothing is changed b
     const files = await written(batches, 500);
     await harm(files);
     const before = await imageOf(files);
-    assert.match((await damageOf(files)).join('\n'), message);
+    assert.match((await corruptionOf(files)).join('\n'), message);
     assert.equal(await imageOf(files), before);
   }
   const files = await written(batches, 500);
   const newest = (await files.list('binlog')).at(-1)!;
   await files.remove(`binlog/${newest}`);
-  assert.match((await damageOf(files)).join(), new RegExp(`${newest} is missing`));
+  assert.match((await corruptionOf(files)).join(), new RegExp(`${newest} is missing`));
 });
 
 function flip(files: SimFiles, segment: string, at: number): void {
@@ -77,17 +77,17 @@ test('a torn last batch is no damage', async () => {
   const files = await written([[descriptor(1)], [append(1, run(1, 3, 1))]]);
   files.corrupt('binlog/00000001.seg', (bytes) => bytes.subarray(0, bytes.length - 3));
   const found = await inspectBinlog(files, () => {});
-  assert.deepEqual(found.damage, []);
+  assert.deepEqual(found.corruption, []);
   assert.ok(found.tornBytes > 0);
 });
 
 test('dump: births, votes, marks, members and commands, byte for byte', async () => {
   const command = encodeEntry({
-    rules: 1,
+    featureLevel: 1,
     timeMs: 1_700_000_000_000,
     seedHigh: 1,
     seedLow: 2,
-    groups: [
+    bodies: [
       {
         kind: 'lone',
         commands: [[Buffer.from('SET'), Buffer.from('key:1'), Buffer.from([0, 0xff, 0x22, 0x41])]],
@@ -101,10 +101,10 @@ test('dump: births, votes, marks, members and commands, byte for byte', async ()
       },
     ],
   });
-  const change = encodeMembershipStep({
+  const change = encodeMembershipChange({
     kind: 'enterJoint',
     autoLeave: true,
-    operations: [{ kind: 'voter', id: memberOf(4, 2) }],
+    operations: [{ kind: 'voter', id: toMemberId(4, 2) }],
   });
   const born = encodeDescriptor({ groupId: 7, tableId: 0, slot: 3, memberId: 2, voters: [1, 2, 3] });
   const files = await written([
@@ -116,13 +116,14 @@ test('dump: births, votes, marks, members and commands, byte for byte', async ()
         { index: 3, term: 2, kind: 'configuration', data: change },
         { index: 4, term: 2, kind: 'command', data: Buffer.from('nonsense') },
       ]),
-      hardState(5, 2, memberOf(3, 1), 1),
+      hardState(5, 2, toMemberId(3, 1), 1),
     ],
-    [{ kind: 'snapshot', replicaId: 5, index: 4, term: 2, mark: encodeMark(12) }],
+    [{ kind: 'snapshot', replicaId: 5, index: 4, term: 2, metadata: encodeSnapshotRecord(12) }],
   ]);
   const lines: string[] = [];
   await inspectBinlog(files, (frame, segment) => {
-    for (const line of linesOf(frame, segment, {})) lines.push(textOfLine(line).replace(/@\d+/, '@'));
+    for (const line of frameToLines(frame, segment, {}))
+      lines.push(formatDumpLine(line).replace(/@\d+/, '@'));
   });
   const at = 'binlog/00000001.seg @ replica 5';
   assert.deepEqual(lines, [
@@ -137,8 +138,8 @@ test('dump: births, votes, marks, members and commands, byte for byte', async ()
   ]);
   const some: unknown[] = [];
   await inspectBinlog(files, (frame, segment) => {
-    for (const { index } of linesOf(frame, segment, { replicaId: 5, from: 3 })) some.push(index);
-    assert.deepEqual(linesOf(frame, segment, { replicaId: 6 }), []);
+    for (const { index } of frameToLines(frame, segment, { replicaId: 5, from: 3 })) some.push(index);
+    assert.deepEqual(frameToLines(frame, segment, { replicaId: 6 }), []);
   });
   assert.deepEqual(some, [3, 4]);
 });

@@ -18,7 +18,9 @@ test('released entries go with their segments; births, votes, marks and tombston
   await binlog.append([descriptor(1), descriptor(2), descriptor(3), descriptor(4)]);
   await binlog.append([hardState(2, 7, 2 ** 52)]);
   await binlog.append([{ kind: 'tombstone', replicaId: 3, tombstone: Buffer.from('gone') }]);
-  await binlog.append([{ kind: 'snapshot', replicaId: 4, index: 50, term: 6, mark: Buffer.from('mark') }]);
+  await binlog.append([
+    { kind: 'snapshot', replicaId: 4, index: 50, term: 6, metadata: Buffer.from('mark') },
+  ]);
   for (let round = 0; round < 10; round++) {
     await fill(binlog, 1, round * 40 + 1, round * 40 + 40, 1 + round);
     binlog.release(1, round * 40 + 40);
@@ -29,7 +31,7 @@ test('released entries go with their segments; births, votes, marks and tombston
   const { replicas } = await open(files.incarnation(), ({ replicaId }) =>
     replicaId === 1 ? 400 : replicaId === 4 ? 50 : 0,
   );
-  for (const { damaged } of replicas.values()) assert.equal(damaged, undefined);
+  for (const { corruptionReason } of replicas.values()) assert.equal(corruptionReason, undefined);
   const first = replicas.get(1)!;
   assert.equal(first.lastIndex, 400);
   assert.ok(first.compactedIndex > 300 && first.compactedIndex <= 400);
@@ -37,7 +39,7 @@ test('released entries go with their segments; births, votes, marks and tombston
   assert.equal(first.descriptor.toString(), 'birth of 1');
   assert.deepEqual(replicas.get(2)!.hardState, { term: 7, votedFor: 2 ** 52, commit: 0 });
   assert.equal(replicas.get(3)!.tombstone?.toString(), 'gone');
-  assert.deepEqual(replicas.get(4)!.snapshot, { index: 50, term: 6, mark: Buffer.from('mark') });
+  assert.deepEqual(replicas.get(4)!.snapshot, { index: 50, term: 6, metadata: Buffer.from('mark') });
   assert.equal(replicas.get(4)!.lastIndex, 50);
 });
 
@@ -81,7 +83,7 @@ test('copied entries stay readable, survive restarts, and may be cut like any ot
   assert.deepEqual(await binlog.read(2, 2, 1e6), expected);
   await binlog.close();
   const second = await open(files.incarnation(), ({ replicaId }) => (replicaId === 1 ? 150 : 1), small);
-  assert.equal(second.replicas.get(2)!.damaged, undefined);
+  assert.equal(second.replicas.get(2)!.corruptionReason, undefined);
   assert.deepEqual(second.replicas.get(2)!.entries, expected);
   await second.binlog.append([append(2, run(4, 4, 3))]);
   await second.binlog.close();

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { crc32c } from '@node-rs/crc32';
 import { seededRandom } from '../../src/runtime/random.js';
 import type { BinlogEntry } from '../../src/storage/binlog/binlog.js';
-import { termRunsOf, termRunsOfEntries } from '../../src/storage/binlog/entry-codec.js';
+import { computeTermRuns, decodeTermRuns } from '../../src/storage/binlog/entry-codec.js';
 import {
   BatchEncoder,
   decodeEntries,
@@ -17,7 +17,7 @@ import {
 import {
   decodeSegmentHeader,
   encodeSegmentHeader,
-  segmentOfName,
+  parseSegmentName,
   segmentPath,
 } from '../../src/storage/binlog/segment.js';
 import { FormatError } from '../../src/util/bytes.js';
@@ -36,13 +36,13 @@ const records: readonly StoredRecord[] = [
   { kind: 'hardState', replicaId: 2, term: 2 ** 40, votedFor: MEMBER_MAX, commit: 12 },
   { kind: 'entries', replicaId: 3, entries },
   { kind: 'entries', replicaId: 3, entries: entries.slice(1), copied: true },
-  { kind: 'snapshot', replicaId: 4, index: 99, term: 3, mark: Buffer.from('mark'), keepsSuffix: false },
+  { kind: 'snapshot', replicaId: 4, index: 99, term: 3, metadata: Buffer.from('mark'), keepsSuffix: false },
   {
     kind: 'snapshot',
     replicaId: 4,
     index: 99,
     term: 3,
-    mark: Buffer.alloc(0),
+    metadata: Buffer.alloc(0),
     keepsSuffix: true,
     copied: true,
   },
@@ -90,8 +90,8 @@ test('a run of entries is the same bytes on the wire, and its term runs need no 
     { first: 300, last: 301, term: 7 },
     { first: 302, last: 302, term: 9 },
   ];
-  assert.deepEqual(termRunsOf(bytes), runs);
-  assert.deepEqual(termRunsOfEntries(entries), runs);
+  assert.deepEqual(decodeTermRuns(bytes), runs);
+  assert.deepEqual(computeTermRuns(entries), runs);
   assert.throws(() => encodeEntries([]), FormatError);
   assert.throws(() => encodeEntries([entries[0]!, entries[2]!]), FormatError);
 });
@@ -144,7 +144,7 @@ test('decoding a payload of noise throws FormatError only', () => {
       round % 2 === 0
         ? Buffer.from(Array.from({ length: random.below(40) }, () => random.below(256)))
         : Buffer.from(valid.subarray(0, random.below(valid.length)));
-    for (const decode of [decodeEntries, termRunsOf]) {
+    for (const decode of [decodeEntries, decodeTermRuns]) {
       try {
         decode(payload);
       } catch (error) {
@@ -175,8 +175,8 @@ test('a segment header is whole or it is nothing; a newer version is refused by 
 
 test('segment names sort and parse', () => {
   assert.equal(segmentPath(1), 'binlog/00000001.seg');
-  assert.equal(segmentOfName('00000001.seg'), 1);
-  assert.equal(segmentOfName('4294967295.seg'), 0xffffffff);
+  assert.equal(parseSegmentName('00000001.seg'), 1);
+  assert.equal(parseSegmentName('4294967295.seg'), 0xffffffff);
   for (const name of ['1.seg', '00000001.seg.tmp', 'a0000001.seg', ''])
-    assert.equal(segmentOfName(name), undefined);
+    assert.equal(parseSegmentName(name), undefined);
 });

@@ -39,11 +39,11 @@ async function write(files: Files): Promise<void> {
 /** As often as the replay let the event loop have its turn. */
 async function openInTurns(files: Files) {
   let turns = 0;
-  const nextTurn = (): Promise<void> => {
+  const yieldToEventLoop = (): Promise<void> => {
     turns++;
     return new Promise((resolve) => setImmediate(resolve));
   };
-  return { ...(await open(files, undefined, { nextTurn })), turns: () => turns };
+  return { ...(await open(files, undefined, { yieldToEventLoop })), turns: () => turns };
 }
 
 test('entries of segments of several sizes are all as they were written', () =>
@@ -71,11 +71,11 @@ test('damage and a torn end beyond the first part are found where they are', () 
     await writeFile(first, bytes);
     const last = join(root, 'binlog/00000004.seg');
     await truncate(last, MEBIBYTE / 2);
-    const { damage, tornBytes, replicas, binlog } = await openInTurns(files);
-    assert.equal(damage.length, 1);
-    assert.match(damage[0]!, /00000001\.seg at 6\d{6}: a frame of replica 1 may be missing/);
+    const { corruption, tornBytes, replicas, binlog } = await openInTurns(files);
+    assert.equal(corruption.length, 1);
+    assert.match(corruption[0]!, /00000001\.seg at 6\d{6}: a frame of replica 1 may be missing/);
     assert.ok(tornBytes > MEBIBYTE / 3);
-    assert.match(replicas.get(1)!.damaged!, /00000001\.seg/);
+    assert.match(replicas.get(1)!.corruptionReason!, /00000001\.seg/);
     assert.deepEqual(
       replicas.get(2)!.entries,
       Array.from({ length: 6 }, (_, i) => large(i + 1)),

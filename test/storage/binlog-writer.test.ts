@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seededRandom } from '../../src/runtime/random.js';
-import { AMPLE, LOW, RESERVED } from '../../src/storage/disk-space.js';
+import { DISK_CRITICAL, DISK_LOW, DISK_OK } from '../../src/storage/disk-space.js';
 import { InvariantError } from '../../src/util/assert.js';
 import { SimFiles } from '../sim/sim-files.js';
 import { append, descriptor, entry, hardState, open, run } from './log-model.js';
@@ -74,7 +74,7 @@ test('a new log creates its segment, its header, its name and its bounds before 
 
 test('what many replicas append together is one write and one sync, and nothing is durable before the sync', async () => {
   const { binlog, step } = await steppedLog();
-  const before = { ...binlog.figures };
+  const before = { ...binlog.stats };
   const durable: number[] = [];
   for (const id of [1, 2, 3]) void binlog.append([append(id, run(1, 2, 1))]).then(() => durable.push(id));
   assert.match(await step(), /^append/);
@@ -82,7 +82,7 @@ test('what many replicas append together is one write and one sync, and nothing 
   assert.match(await step(), /^sync/);
   assert.deepEqual(durable, [1, 2, 3]);
   assert.equal(await step(), 'nothing');
-  const { batches, records, entries } = binlog.figures;
+  const { batches, records, entries } = binlog.stats;
   const more = [batches - before.batches, records - before.records, entries - before.entries];
   assert.deepEqual(more, [1, 3, 6]);
 });
@@ -222,7 +222,7 @@ test('a snapshot mark ends another history, and keeps what followed it in the sa
   const files = new SimFiles();
   const { binlog } = await open(files);
   const snapshot = (replicaId: number, index: number, term: number) =>
-    ({ kind: 'snapshot', replicaId, index, term, mark: Buffer.from(`at ${index}`) }) as const;
+    ({ kind: 'snapshot', replicaId, index, term, metadata: Buffer.from(`at ${index}`) }) as const;
   await binlog.append([descriptor(1), descriptor(2), append(1, run(1, 10, 1)), append(2, run(1, 10, 1))]);
   await binlog.append([snapshot(1, 7, 2), append(1, run(8, 9, 2)), snapshot(2, 7, 1)]);
   assert.deepEqual(await binlog.read(1, 8, 1e6), run(8, 9, 2));
@@ -230,7 +230,7 @@ test('a snapshot mark ends another history, and keeps what followed it in the sa
   files.kill();
   const { replicas } = await open(files.incarnation(), () => 7);
   assert.deepEqual(replicas.get(1)!.entries, run(8, 9, 2));
-  assert.deepEqual(replicas.get(1)!.snapshot, { index: 7, term: 2, mark: Buffer.from('at 7') });
+  assert.deepEqual(replicas.get(1)!.snapshot, { index: 7, term: 2, metadata: Buffer.from('at 7') });
   assert.equal(replicas.get(1)!.compactedTerm, 2);
   assert.deepEqual(replicas.get(2)!.entries, run(8, 10, 1));
 });
@@ -268,14 +268,14 @@ test('broken promises stop the log: no vote is taken back, no hole is made, no i
     append(1, run(3, 3, 1)),
     append(1, []),
     append(9, run(1, 1, 1)),
-    { kind: 'snapshot', replicaId: 1, index: 2, term: 1, mark: Buffer.alloc(0) } as const,
+    { kind: 'snapshot', replicaId: 1, index: 2, term: 1, metadata: Buffer.alloc(0) } as const,
     { kind: 'tombstone', replicaId: 2, tombstone: Buffer.alloc(0) } as const,
     hardState(2, 1),
   ];
   for (const record of broken) {
     const { binlog } = await open(new SimFiles());
     await binlog.append([descriptor(1), descriptor(2), append(1, run(1, 10, 1)), hardState(1, 5, 7)]);
-    await binlog.append([{ kind: 'snapshot', replicaId: 1, index: 3, term: 1, mark: Buffer.alloc(0) }]);
+    await binlog.append([{ kind: 'snapshot', replicaId: 1, index: 3, term: 1, metadata: Buffer.alloc(0) }]);
     await binlog.append([{ kind: 'tombstone', replicaId: 2, tombstone: Buffer.alloc(0) }]);
     await assert.rejects(binlog.append([record]), InvariantError, JSON.stringify(record));
     assert.throws(() => binlog.append([descriptor(2)]), InvariantError);
@@ -298,19 +298,19 @@ test('a nearly full disk shows before it is full, and goes away by itself', asyn
   const files = new SimFiles();
   files.capacityBytes = 1_000_000;
   const { binlog } = await open(files, undefined, { freeBytesMin: 500_000 });
-  assert.equal(await binlog.sampleSpace(), AMPLE);
+  assert.equal(await binlog.sampleDiskState(), DISK_OK);
   files.capacityBytes = 400_000;
-  assert.equal(await binlog.sampleSpace(), LOW);
+  assert.equal(await binlog.sampleDiskState(), DISK_LOW);
   files.capacityBytes = 520_000;
-  assert.equal(await binlog.sampleSpace(), LOW, 'not back at the very mark');
+  assert.equal(await binlog.sampleDiskState(), DISK_LOW, 'not back at the very mark');
   files.capacityBytes = 240_000;
-  assert.equal(await binlog.sampleSpace(), RESERVED);
+  assert.equal(await binlog.sampleDiskState(), DISK_CRITICAL);
   files.capacityBytes = 300_000;
-  assert.equal(await binlog.sampleSpace(), RESERVED, 'nor out of the reserve');
+  assert.equal(await binlog.sampleDiskState(), DISK_CRITICAL, 'nor out of the reserve');
   files.capacityBytes = 400_000;
-  assert.equal(await binlog.sampleSpace(), LOW);
+  assert.equal(await binlog.sampleDiskState(), DISK_LOW);
   files.capacityBytes = 700_000;
-  assert.equal(await binlog.sampleSpace(), AMPLE);
+  assert.equal(await binlog.sampleDiskState(), DISK_OK);
 });
 
 test('what may be synced later is written at once, and durable with the next append that wants a sync, told first', async () => {

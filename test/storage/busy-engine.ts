@@ -5,7 +5,7 @@
 import { createHash } from 'node:crypto';
 import { fileURLToPath } from 'node:url';
 import type { EngineWrite } from '../../src/storage/engine/engine.js';
-import { openEngineFolder } from '../../src/storage/engine/engine-directory.js';
+import { openEngineDirectory } from '../../src/storage/engine/engine-directory.js';
 
 const ROWS = 100;
 const WRITE_BUFFER_BYTES = 256 * 1024;
@@ -23,8 +23,8 @@ function digest(text: string): Buffer {
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  const [folder = '', first = '0'] = process.argv.slice(2);
-  const { engine } = await openEngineFolder(folder, { writeBufferBytes: WRITE_BUFFER_BYTES });
+  const [directory = '', first = '0'] = process.argv.slice(2);
+  const { engine } = await openEngineDirectory(directory, { writeBufferBytes: WRITE_BUFFER_BYTES });
   for (let batch = Number(first); ; batch++) {
     await engine.write(rowsOf(batch), { sync: true });
     process.stdout.write(`${batch}\n`);

@@ -7,7 +7,7 @@ import assert from 'node:assert/strict';
 import { type CrashPoint, countEffects, crashAt } from '../sim/crash-script.js';
 import { DiskJudge, type Tallies } from './disk-judge.js';
 import { FAILPOINTS } from './failpoints.js';
-import { STORAGE_STORY } from './storage-story.js';
+import { STORAGE_SCENARIO } from './storage-story.js';
 
 /** With fewer the story has lost something on the way. */
 const EFFECTS_MIN = 250;
@@ -20,7 +20,7 @@ export interface MatrixPart extends Omit<CrashPoint, 'effect'> {
 export async function crashMatrix({ who, mode, every }: MatrixPart): Promise<Tallies> {
   const tallies: Tallies = new Map();
   const whole = new DiskJudge(tallies);
-  const effects = await countEffects(STORAGE_STORY, whole);
+  const effects = await countEffects(STORAGE_SCENARIO, whole);
   assert.ok(effects >= EFFECTS_MIN, `only ${effects} effects`);
   assert.deepEqual(
     FAILPOINTS.filter((point) => !tallies.has(point)),
@@ -30,8 +30,8 @@ export async function crashMatrix({ who, mode, every }: MatrixPart): Promise<Tal
   const failures: string[] = [];
   for (let effect = 0; effect < effects; effect += every) {
     const judge = new DiskJudge(tallies);
-    await crashAt(STORAGE_STORY, { effect, who, mode }, judge).catch((why: Error) =>
-      failures.push(`effect ${effect}: ${why.message}`),
+    await crashAt(STORAGE_SCENARIO, { effect, who, mode }, judge).catch((reason: Error) =>
+      failures.push(`effect ${effect}: ${reason.message}`),
     );
     assert.ok(judge.judged > 0, `effect ${effect}: nothing was judged`);
   }

@@ -25,7 +25,7 @@ import {
 
 const SMALL = { segmentBytes: 600, binlogBytesMax: 1500 };
 /** Opened by its catalogues, however small it is. */
-const CATALOGUED = { ...SMALL, readWholeBytesMax: 0 };
+const CATALOGUED = { ...SMALL, fullScanBytesMax: 0 };
 
 export interface Life {
   readonly files: SimFiles;
@@ -79,11 +79,11 @@ class Script {
 
   async play(files: SimFiles): Promise<void> {
     const { binlog, replicas } = await open(files, this.appliedIndexOf, this.options);
-    for (const found of replicas.values()) assert.equal(found.damaged, undefined);
+    for (const found of replicas.values()) assert.equal(found.corruptionReason, undefined);
     const pending: Promise<void>[] = [];
     for (let step = 0; step < 60; step++) {
       this.release(binlog);
-      if (this.random.below(6) === 0) pending.push(binlog.sampleSpace().then(() => binlog.purge()));
+      if (this.random.below(6) === 0) pending.push(binlog.sampleDiskState().then(() => binlog.purge()));
       else if (this.random.below(8) === 0) pending.push(binlog.sync());
       else pending.push(this.append(binlog));
       if (this.random.below(3) === 0) await Promise.all(pending.splice(0));
@@ -103,7 +103,7 @@ class Script {
       at >= 0,
       `none of ${differences.length} allowed states; the last acknowledged: ${differences[0]}`,
     );
-    assert.deepEqual(opened.damage, []);
+    assert.deepEqual(opened.corruption, []);
     files.kill();
     return { files: files.incarnation(), state: this.possible[at]!, applied: this.applied };
   }
@@ -148,11 +148,11 @@ class Script {
       return descriptor(1 + Math.max(binlog.lastReplicaId, ...this.state.keys(), 0));
     }
     const [id, replica] = one;
-    const dice = this.random.below(100);
-    if (dice < 3) return { kind: 'tombstone', replicaId: id, tombstone: Buffer.from(`end of ${id}`) };
-    if (dice < 8) return this.snapshot(id, replica);
-    if (dice < 12) return { kind: 'led', replicaId: id, terms: [replica.term, replica.term + 3] };
-    if (dice < 30) return hardState(id, replica.term + 1, this.random.below(9) * 2 ** 40);
+    const rng = this.random.below(100);
+    if (rng < 3) return { kind: 'tombstone', replicaId: id, tombstone: Buffer.from(`end of ${id}`) };
+    if (rng < 8) return this.snapshot(id, replica);
+    if (rng < 12) return { kind: 'led', replicaId: id, terms: [replica.term, replica.term + 3] };
+    if (rng < 30) return hardState(id, replica.term + 1, this.random.below(9) * 2 ** 40);
     return this.entries(id, replica);
   }
 
@@ -174,7 +174,7 @@ class Script {
     const kept = replica.entries.find((each) => each.index === index);
     const newest = replica.entries.at(-1)?.term ?? 0;
     const term = kept !== undefined && this.random.below(2) === 0 ? kept.term : newest + 1;
-    return { kind: 'snapshot', replicaId: id, index, term, mark: Buffer.from(`${id} at ${index}`) };
+    return { kind: 'snapshot', replicaId: id, index, term, metadata: Buffer.from(`${id} at ${index}`) };
   }
 
   /** Entries are applied, checkpointed and released only once durable: at or below what every allowed state has. */

@@ -7,12 +7,12 @@
  */
 import assert from 'node:assert/strict';
 import type { NodeSlot } from '../../src/node/node-slot.js';
-import { decodeMark } from '../../src/slot/checkpoint/state-switch.js';
+import { decodeSnapshotRecord } from '../../src/slot/checkpoint/state-switch.js';
 import { nodeAreaRange, parseNodeKey, stateRange } from '../../src/slot/model/key-encoding.js';
 import type { BinlogEntry } from '../../src/storage/binlog/binlog.js';
 import { decodeRecord, parseFrame } from '../../src/storage/binlog/record.js';
 import { decodeSegmentHeader, SEGMENT_HEADER_BYTES } from '../../src/storage/binlog/segment.js';
-import { opened } from '../../src/storage/engine/checksum-engine.js';
+import { verifyChecksum } from '../../src/storage/engine/checksum-engine.js';
 import type { Engine, EngineRange } from '../../src/storage/engine/engine.js';
 import type { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
 import type { Files } from '../../src/storage/files.js';
@@ -145,7 +145,8 @@ function logsOf(files: SimFiles): ReadonlyMap<number, FoundLog> {
       logs.set(frame.replicaId, log);
       const record = decodeRecord(frame);
       log.take(record);
-      if (record.kind === 'snapshot') log.mark = { index: record.index, stateId: decodeMark(record.mark) };
+      if (record.kind === 'snapshot')
+        log.mark = { index: record.index, stateId: decodeSnapshotRecord(record.metadata) };
       at = frame.endOffset;
     }
   }
@@ -159,5 +160,5 @@ function readState(engine: MemoryEngine, stateId: number): StoredRows {
 /** Now, and not when the world lets it. */
 function rowsIn(engine: MemoryEngine, { from, to }: EngineRange): readonly (readonly [Buffer, Buffer])[] {
   const rows = engine.content.slice(from.toString('latin1'), to.toString('latin1'));
-  return rows.map(([key, sealed]) => [key, opened(key, sealed)]);
+  return rows.map(([key, sealed]) => [key, verifyChecksum(key, sealed)]);
 }

@@ -5,11 +5,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { seededRandom } from '../../src/runtime/random.js';
-import { sealedRows } from '../../src/storage/engine/checksum-engine.js';
+import { withChecksums } from '../../src/storage/engine/checksum-engine.js';
 import type { Engine, EngineIterator, EngineRange, EngineWrite } from '../../src/storage/engine/engine.js';
 import { openLevelEngine } from '../../src/storage/engine/level-engine.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
-import { firstRows, nextRows } from '../../src/storage/engine/rows.js';
+import { readFirstRows, readNextRows } from '../../src/storage/engine/rows.js';
 
 /** `reopen` closes cleanly and opens again. */
 interface Subject {
@@ -44,10 +44,10 @@ async function inMemory(run: (subject: Subject) => Promise<void>): Promise<void>
 
 async function sealed(run: (subject: Subject) => Promise<void>): Promise<void> {
   const memory = new MemoryEngine();
-  const engine = sealedRows(memory);
+  const engine = withChecksums(memory);
   const reopen = async (): Promise<Engine> => {
     await engine.close();
-    return sealedRows(memory.reopen());
+    return withChecksums(memory.reopen());
   };
   await run({ engine, reopen });
 }
@@ -125,7 +125,7 @@ for (const [name, withEngine] of [
         shortSteps += steps.slice(0, -1).filter((rows) => rows < count).length;
       }
       assert.ok(shortSteps > 0, 'else this exam asks for nothing');
-      const firstOf = (most: number): Promise<string[]> => firstRows(engine, range, most, String);
+      const firstOf = (most: number): Promise<string[]> => readFirstRows(engine, range, most, String);
       assert.deepEqual(await firstOf(299), keys.slice(0, 299));
       assert.deepEqual(await firstOf(301), keys);
     }));
@@ -161,7 +161,7 @@ for (const [name, withEngine] of [
         const range = { from: Buffer.from('a'), to: Buffer.from('z') };
         const iterator = engine.iterate(isBackwards ? { ...range, isBackwards } : range);
         const next = (count: number): Promise<string[]> =>
-          nextRows(iterator, count, (key, value) => `${key}=${value}`);
+          readNextRows(iterator, count, (key, value) => `${key}=${value}`);
         assert.deepEqual(await next(1), [`${b}=old`]);
         await engine.write([put(a, 'new'), put(b, 'new'), put(c, 'new'), remove(d), put(e, 'new')], synced);
         assert.deepEqual(await next(10), [`${c}=new`, `${e}=new`]);

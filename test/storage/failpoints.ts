@@ -6,9 +6,9 @@
  */
 import { nodeAreaRange, parseNodeKey } from '../../src/slot/model/key-encoding.js';
 import { parseFrame } from '../../src/storage/binlog/record.js';
-import { BINLOG_FOLDER, segmentOfName } from '../../src/storage/binlog/segment.js';
+import { BINLOG_DIRECTORY, parseSegmentName } from '../../src/storage/binlog/segment.js';
 import type { Engine, EngineBatch, EngineWrite } from '../../src/storage/engine/engine.js';
-import { allRows } from '../../src/storage/engine/rows.js';
+import { readAllRows } from '../../src/storage/engine/rows.js';
 
 export const LOG_FAILPOINTS = [
   'log append',
@@ -52,8 +52,8 @@ export type AppendPoint = Extract<Failpoint, `${string} append`>;
 
 /** undefined: not a segment of the binlog. */
 export function segmentOfPath(path: string): number | undefined {
-  const prefix = `${BINLOG_FOLDER}/`;
-  return path.startsWith(prefix) ? segmentOfName(path.slice(prefix.length)) : undefined;
+  const prefix = `${BINLOG_DIRECTORY}/`;
+  return path.startsWith(prefix) ? parseSegmentName(path.slice(prefix.length)) : undefined;
 }
 
 /** What is about to be appended to a segment. A batch with a mark in it is the mark's. */
@@ -77,7 +77,7 @@ export class BatchNames {
   private constructor(private readonly garbage: Set<number>) {}
 
   static async of(engine: Engine): Promise<BatchNames> {
-    const rows = await allRows(engine, nodeAreaRange('garbage'));
+    const rows = await readAllRows(engine, nodeAreaRange('garbage'));
     return new BatchNames(new Set(rows.map(([key]) => parseNodeKey(key))));
   }
 

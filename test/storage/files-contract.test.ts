@@ -29,7 +29,7 @@ const kinds: readonly (readonly [string, WithFiles])[] = [
 for (const [name, withFiles] of kinds) {
   test(`${name}: what is appended reads back, in ranges and whole`, () =>
     withFiles(async (files) => {
-      await files.makeFolder('log');
+      await files.createDirectory('log');
       const file = await files.create('log/a');
       assert.equal(file.lengthBytes, 0);
       await file.append([Buffer.from('hello '), Buffer.alloc(0), Buffer.from('wor')]);
@@ -39,7 +39,7 @@ for (const [name, withFiles] of kinds) {
       assert.equal((await files.read('log/a', 4, 5)).toString(), 'o wor');
       await file.close();
       assert.equal((await files.read('log/a', 6, 100)).toString(), 'world', 'short only at the end');
-      assert.equal((await files.readWhole('log/a'))?.toString(), 'hello world');
+      assert.equal((await files.readFile('log/a'))?.toString(), 'hello world');
     }));
 
   test(`${name}: appends that are synced later, and those behind them, read back before and after the sync`, () =>
@@ -53,7 +53,7 @@ for (const [name, withFiles] of kinds) {
       await file.sync();
       await file.append([Buffer.from('four')], { syncLater: true });
       await file.close();
-      assert.equal((await files.readWhole('a'))?.toString(), 'one two three four');
+      assert.equal((await files.readFile('a'))?.toString(), 'one two three four');
     }));
 
   test(`${name}: many small appends among the zeros ahead lose nothing`, () =>
@@ -68,7 +68,7 @@ for (const [name, withFiles] of kinds) {
       }
       assert.deepEqual(await files.read('a', 0, file.lengthBytes), Buffer.concat(expected));
       await file.close();
-      assert.deepEqual(await files.readWhole('a'), Buffer.concat(expected), 'closing leaves no zeros');
+      assert.deepEqual(await files.readFile('a'), Buffer.concat(expected), 'closing leaves no zeros');
     }));
 
   test(`${name}: an existing file goes on at its end, and can be cut`, () =>
@@ -83,16 +83,16 @@ for (const [name, withFiles] of kinds) {
       await second.append([Buffer.from('x')]);
       assert.equal(second.lengthBytes, 5);
       await second.close();
-      assert.equal((await files.readWhole('a'))?.toString(), '0123x');
+      assert.equal((await files.readFile('a'))?.toString(), '0123x');
     }));
 
   test(`${name}: names are listed sorted, created once, gone when removed`, () =>
     withFiles(async (files) => {
-      await files.makeFolder('log');
-      await files.makeFolder('log');
+      await files.createDirectory('log');
+      await files.createDirectory('log');
       for (const path of ['log/b', 'log/a']) await (await files.create(path)).close();
-      await files.syncFolder('log');
-      await files.syncFolder('.');
+      await files.syncDirectory('log');
+      await files.syncDirectory('.');
       assert.deepEqual(await files.list('log'), ['a', 'b']);
       await assert.rejects(files.create('log/a'), { code: 'EEXIST' });
       await files.remove('log/a');
@@ -105,10 +105,10 @@ for (const [name, withFiles] of kinds) {
 
   test(`${name}: a whole file is replaced, and a missing one is undefined`, () =>
     withFiles(async (files) => {
-      assert.equal(await files.readWhole('topology'), undefined);
-      await files.writeWhole('topology', Buffer.from('one'));
-      await files.writeWhole('topology', Buffer.from('2'));
-      assert.equal((await files.readWhole('topology'))?.toString(), '2');
+      assert.equal(await files.readFile('topology'), undefined);
+      await files.writeFileAtomic('topology', Buffer.from('one'));
+      await files.writeFileAtomic('topology', Buffer.from('2'));
+      assert.equal((await files.readFile('topology'))?.toString(), '2');
       assert.deepEqual(await files.list('.'), ['topology'], 'no temporary file is left');
     }));
 

@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { statfs } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { test } from 'node:test';
-import { freeBytesOf } from '../../src/storage/free-bytes.js';
+import { createFreeSpaceProbe } from '../../src/storage/free-bytes.js';
 
 /** Other programs write meanwhile. */
 const OTHERS_BYTES = 2 ** 30;
@@ -13,12 +13,12 @@ test('free blocks count as fragments; as blocks where nobody tells the size of t
   const { bavail, bsize } = await statfs(tmpdir());
   const near = (bytes: number, blockBytes: number): void =>
     assert.ok(Math.abs(bytes / blockBytes - bavail) * bsize < OTHERS_BYTES, `${bytes}`);
-  near(await freeBytesOf(tmpdir(), async () => 512)(), 512);
-  near(await freeBytesOf(tmpdir(), async () => undefined)(), bsize);
+  near(await createFreeSpaceProbe(tmpdir(), async () => 512)(), 512);
+  near(await createFreeSpaceProbe(tmpdir(), async () => undefined)(), bsize);
 });
 
 test('the system tells the same as df', async () => {
   const told = execFileSync('df', ['--output=avail', '--block-size=1', tmpdir()], { encoding: 'utf8' });
-  const bytes = await freeBytesOf(tmpdir())();
+  const bytes = await createFreeSpaceProbe(tmpdir())();
   assert.ok(Math.abs(Number(told.split('\n')[1]) - bytes) < OTHERS_BYTES, `${told} ${bytes}`);
 });

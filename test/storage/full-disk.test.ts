@@ -5,7 +5,7 @@ import { sampleSpaceDuringStart } from '../../src/node/disk/disk-monitor.js';
 import { seededRandom } from '../../src/runtime/random.js';
 import type { Binlog } from '../../src/storage/binlog/binlog.js';
 import { DiskFull, isDiskFull, SyncFailed } from '../../src/storage/disk-full.js';
-import { AMPLE, DiskGauge, LOW, STARVED } from '../../src/storage/disk-space.js';
+import { DISK_FULL, DISK_LOW, DISK_OK, DiskSpaceMonitor } from '../../src/storage/disk-space.js';
 import { VirtualClock } from '../pm/virtual-env.js';
 import { SimFiles } from '../sim/sim-files.js';
 import { append, descriptor, hardState, open, run } from './log-model.js';
@@ -30,8 +30,8 @@ function watched(pending: Promise<void>): { state: string } {
     () => {
       seen.state = 'durable';
     },
-    (why) => {
-      seen.state = String(why);
+    (reason) => {
+      seen.state = String(reason);
     },
   );
   return seen;
@@ -41,21 +41,21 @@ test('a batch that finds no room is cut off to the last good frame, waits, and i
   const files = new SimFiles();
   const { binlog } = await open(files);
   await binlog.append([descriptor(1), descriptor(2), append(1, run(1, 3, 1))]);
-  const goodBytes = (await files.readWhole(SEGMENT))!.length;
+  const goodBytes = (await files.readFile(SEGMENT))!.length;
   await leaveRoom(files, 40);
   const first = watched(binlog.append([append(1, run(4, 9, 1)), hardState(1, 3, 7)]));
   const second = watched(binlog.append([append(2, run(1, 1, 1))]));
   await settle();
-  assert.equal(binlog.space, STARVED);
-  assert.equal((await files.readWhole(SEGMENT))!.length, goodBytes, 'cut back');
-  await binlog.sampleSpace();
+  assert.equal(binlog.diskState, DISK_FULL);
+  assert.equal((await files.readFile(SEGMENT))!.length, goodBytes, 'cut back');
+  await binlog.sampleDiskState();
   await settle();
   assert.deepEqual([first.state, second.state], ['waits', 'waits'], 'no room, no promise');
   files.capacityBytes = 2 ** 30;
-  await binlog.sampleSpace();
+  await binlog.sampleDiskState();
   await settle();
   assert.deepEqual([first.state, second.state], ['durable', 'durable']);
-  assert.equal(binlog.space, AMPLE);
+  assert.equal(binlog.diskState, DISK_OK);
   assert.deepEqual(await binlog.read(1, 1, 1e6), run(1, 9, 1));
   const { replicas } = await open(files.incarnation());
   assert.deepEqual(replicas.get(1)!.entries, run(1, 9, 1));
@@ -90,12 +90,12 @@ test('a segment that can not be begun for want of room is begun later, under the
     await settle();
     assert.equal(waiting.state, 'waits');
     files.capacityBytes = 2 ** 30;
-    await binlog.sampleSpace();
+    await binlog.sampleDiskState();
     await settle();
     assert.equal(waiting.state, 'durable');
     assert.deepEqual(await files.list('binlog'), ['00000001.seg', '00000002.seg']);
-    const { replicas, damage } = await open(files.incarnation());
-    assert.deepEqual(damage, []);
+    const { replicas, corruption } = await open(files.incarnation());
+    assert.deepEqual(corruption, []);
     assert.deepEqual(replicas.get(1)!.entries, run(1, 14, 1));
   }
 });
@@ -113,8 +113,8 @@ test('the power may go at any moment of it: what was acknowledged is there, and 
       files.crash(seededRandom(crashAt), mode);
       const after = files.incarnation((_label, run) => queueMicrotask(run));
       after.capacityBytes = 2 ** 30;
-      const { replicas, damage } = await open(after);
-      assert.deepEqual(damage, []);
+      const { replicas, corruption } = await open(after);
+      assert.deepEqual(corruption, []);
       const entries = replicas.get(1)?.entries ?? [];
       assert.ok(entries.length >= acknowledged.index, `${acknowledged.index} acknowledged, crash ${crashAt}`);
       assert.deepEqual(entries, run(1, entries.length, 1));
@@ -130,11 +130,11 @@ async function fillAndGoOn(files: SimFiles, acknowledged: { index: number }): Pr
     acknowledged.index = to;
   };
   await write(1, 3);
-  files.capacityBytes = (await files.readWhole(SEGMENT))!.length + 30;
+  files.capacityBytes = (await files.readFile(SEGMENT))!.length + 30;
   const waiting = write(4, 12);
-  for (let i = 0; i < 4; i++) await binlog.sampleSpace();
+  for (let i = 0; i < 4; i++) await binlog.sampleDiskState();
   files.capacityBytes = 2 ** 30;
-  await binlog.sampleSpace();
+  await binlog.sampleDiskState();
   await waiting;
   await write(13, 30);
 }
@@ -177,8 +177,8 @@ test('a node that stops does not wait for room, and what it gave up was promised
   await rejected;
   await binlog.close();
   files.capacityBytes = 2 ** 30;
-  const { replicas, damage } = await open(files.incarnation());
-  assert.deepEqual(damage, []);
+  const { replicas, corruption } = await open(files.incarnation());
+  assert.deepEqual(corruption, []);
   assert.deepEqual(replicas.get(1)!.entries, run(1, 2, 1));
 });
 
@@ -196,7 +196,7 @@ test('once the disk gets low all of the log goes that may go, whatever its bound
   await purgeOften(binlog);
   const keptBytes = binlog.sizeBytes;
   await leaveRoom(files, 8e4);
-  assert.equal(await binlog.sampleSpace(), LOW);
+  assert.equal(await binlog.sampleDiskState(), DISK_LOW);
   await purgeOften(binlog);
   assert.ok(binlog.sizeBytes < keptBytes / 2, `${binlog.sizeBytes} of ${keptBytes}`);
   const names = await files.list('binlog');
@@ -215,12 +215,12 @@ async function purgeOften(binlog: Binlog): Promise<void> {
 test('the disk is looked at so often that nobody gets from where it is to the reserve unseen', async () => {
   const MIB = 1 << 20;
   const disk = { freeBytes: 100 * 1024 * MIB };
-  const gauge = new DiskGauge({ freeBytes: async () => disk.freeBytes }, 256 * MIB);
+  const gauge = new DiskSpaceMonitor({ freeBytes: async () => disk.freeBytes }, 256 * MIB);
   await gauge.sample();
   const relaxedMs = gauge.sampleAfterMs;
   disk.freeBytes = 300 * MIB;
   await gauge.sample();
-  assert.equal(gauge.space, AMPLE);
+  assert.equal(gauge.diskState, DISK_OK);
   assert.ok(gauge.sampleAfterMs < relaxedMs / 5);
   assert.ok(gauge.sampleAfterMs * MIB <= (300 - 128) * MIB, 'a gibibyte a second does not reach the reserve');
 });

@@ -11,9 +11,9 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { isDamage } from '../../src/storage/corruption.js';
-import { openEngineFolder } from '../../src/storage/engine/engine-directory.js';
-import { checkTableFile, namesIn, tablesIn } from '../../src/storage/engine/level-check.js';
+import { isCorruption } from '../../src/storage/corruption.js';
+import { openEngineDirectory } from '../../src/storage/engine/engine-directory.js';
+import { checkTableFile, filterTableFiles, listFileNames } from '../../src/storage/engine/level-check.js';
 import { rowsOf } from './busy-engine.js';
 
 /** Lives that end with a table half written, and how many are tried for them. */
@@ -21,23 +21,23 @@ const HALF_WRITTEN = 2;
 const LIVES_MAX = 60;
 
 test('an engine killed while a table is written opens with all that was synced', async (context) => {
-  const folder = await mkdtemp(join(tmpdir(), 'talus-killed-engine-'));
-  context.after(() => rm(folder, { recursive: true, force: true }));
+  const directory = await mkdtemp(join(tmpdir(), 'talus-killed-engine-'));
+  context.after(() => rm(directory, { recursive: true, force: true }));
   let next = 0;
   let halfWritten = 0;
   for (let life = 0; halfWritten < HALF_WRITTEN; life++) {
     assert.ok(life < LIVES_MAX, `${life} kills, and ${halfWritten} met a table half written`);
-    const last = await writeUntilKilled(folder, next, 3 + (life % 7));
-    if (await hasHalfTable(folder)) halfWritten++;
-    await holds(folder, next, last);
+    const last = await writeUntilKilled(directory, next, 3 + (life % 7));
+    if (await hasHalfTable(directory)) halfWritten++;
+    await holds(directory, next, last);
     next = last + 1;
   }
 });
 
 /** Kills it when it has named so many batches; answers the last that it named. */
-async function writeUntilKilled(folder: string, first: number, batches: number): Promise<number> {
+async function writeUntilKilled(directory: string, first: number, batches: number): Promise<number> {
   const program = fileURLToPath(new URL('./busy-engine.js', import.meta.url));
-  const child = spawn(process.execPath, [program, folder, `${first}`], {
+  const child = spawn(process.execPath, [program, directory, `${first}`], {
     stdio: ['ignore', 'pipe', 'inherit'],
   });
   const ended = once(child, 'exit');
@@ -51,20 +51,20 @@ async function writeUntilKilled(folder: string, first: number, batches: number):
   return last;
 }
 
-async function hasHalfTable(folder: string): Promise<boolean> {
-  for (const name of tablesIn(await namesIn(folder))) {
+async function hasHalfTable(directory: string): Promise<boolean> {
+  for (const name of filterTableFiles(await listFileNames(directory))) {
     try {
-      await checkTableFile(join(folder, name));
-    } catch (why) {
-      if (isDamage(why)) return true;
-      throw why;
+      await checkTableFile(join(directory, name));
+    } catch (error) {
+      if (isCorruption(error)) return true;
+      throw error;
     }
   }
   return false;
 }
 
-async function holds(folder: string, first: number, last: number): Promise<void> {
-  const { engine } = await openEngineFolder(folder);
+async function holds(directory: string, first: number, last: number): Promise<void> {
+  const { engine } = await openEngineDirectory(directory);
   try {
     for (let batch = first; batch <= last; batch++) {
       const rows = rowsOf(batch);

@@ -7,11 +7,15 @@ import { cp, mkdtemp, readFile, rm, truncate, unlink, writeFile } from 'node:fs/
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { isDamage } from '../../src/storage/corruption.js';
-import { sealEngine } from '../../src/storage/engine/checksum-engine.js';
+import { isCorruption } from '../../src/storage/corruption.js';
+import { openChecksumEngine } from '../../src/storage/engine/checksum-engine.js';
 import type { EngineWrite } from '../../src/storage/engine/engine.js';
-import { openEngineFolder, putEngineAside } from '../../src/storage/engine/engine-directory.js';
-import { checkLevelFolder, namesIn, tablesIn } from '../../src/storage/engine/level-check.js';
+import { openEngineDirectory, quarantineEngine } from '../../src/storage/engine/engine-directory.js';
+import {
+  checkLevelDirectory,
+  filterTableFiles,
+  listFileNames,
+} from '../../src/storage/engine/level-check.js';
 import { openLevelEngine } from '../../src/storage/engine/level-engine.js';
 import {
   checkTable,
@@ -27,13 +31,13 @@ let copies = 0;
 before(async () => {
   root = await mkdtemp(join(tmpdir(), 'talus-level-'));
   whole = join(root, 'whole');
-  const folder = join(root, 'running');
+  const directory = join(root, 'running');
   // A small memory table, so that tables come to be; copied while it runs, as a kill would leave it.
-  const engine = await openLevelEngine(folder, { writeBufferBytes: 64 * 1024 });
+  const engine = await openLevelEngine(directory, { writeBufferBytes: 64 * 1024 });
   for (let batch = 0; batch < 60; batch++) await engine.write(rows(batch, 40), { sync: true });
   for (let batch = 60; batch < 75; batch++) await engine.write(rows(batch, 4), { sync: true });
-  await settled(folder);
-  await cp(folder, whole, { recursive: true });
+  await settled(directory);
+  await cp(directory, whole, { recursive: true });
   await engine.close();
 });
 
@@ -48,9 +52,9 @@ function rows(batch: number, count: number): EngineWrite[] {
 }
 
 /** LevelDB works on its tables in a thread of its own: until nothing changes any more. */
-async function settled(folder: string): Promise<void> {
+async function settled(directory: string): Promise<void> {
   for (let before = ''; ; ) {
-    const now = (await namesIn(folder)).join();
+    const now = (await listFileNames(directory)).join();
     if (now === before) return;
     before = now;
     await new Promise((resolve) => setTimeout(resolve, 300));
@@ -58,16 +62,16 @@ async function settled(folder: string): Promise<void> {
 }
 
 async function copy(): Promise<string> {
-  const folder = join(root, `copy-${++copies}`);
-  await cp(whole, folder, { recursive: true });
-  return folder;
+  const directory = join(root, `copy-${++copies}`);
+  await cp(whole, directory, { recursive: true });
+  return directory;
 }
 
 /** The last file of a kind: the log or the manifest in use, or a table. */
-async function fileOf(folder: string, kind: RegExp): Promise<string> {
-  const name = (await namesIn(folder)).findLast((each) => kind.test(each));
+async function fileOf(directory: string, kind: RegExp): Promise<string> {
+  const name = (await listFileNames(directory)).findLast((each) => kind.test(each));
   assert.ok(name !== undefined, `no ${kind}`);
-  return join(folder, name);
+  return join(directory, name);
 }
 
 async function change(file: string, edit: (bytes: Buffer) => Buffer | undefined): Promise<void> {
@@ -75,12 +79,12 @@ async function change(file: string, edit: (bytes: Buffer) => Buffer | undefined)
   await writeFile(file, edit(bytes) ?? bytes);
 }
 
-async function assertFound(folder: string, message: RegExp): Promise<void> {
+async function assertFound(directory: string, message: RegExp): Promise<void> {
   await assert.rejects(
-    checkLevelFolder(folder, { tables: true }),
-    (why) => isDamage(why) && message.test(why.message),
+    checkLevelDirectory(directory, { tables: true }),
+    (reason) => isCorruption(reason) && message.test(reason.message),
   );
-  await assert.rejects(openEngineFolder(folder), isDamage);
+  await assert.rejects(openEngineDirectory(directory), isCorruption);
 }
 
 const LOG = /\.log$/;
@@ -94,25 +98,25 @@ const flipAt = (share: number) => (bytes: Buffer) => {
 const zeroPage = (bytes: Buffer): Buffer => bytes.fill(0, 0, Math.min(4096, Math.floor(bytes.length / 2)));
 
 test('a whole folder is whole, opens, and holds all; as does one that does not exist yet', async () => {
-  const folder = await copy();
-  await checkLevelFolder(folder, { tables: true });
-  assert.ok(tablesIn(await namesIn(folder)).length >= 2);
-  const { engine, unchecked } = await openEngineFolder(folder);
+  const directory = await copy();
+  await checkLevelDirectory(directory, { tables: true });
+  assert.ok(filterTableFiles(await listFileNames(directory)).length >= 2);
+  const { engine, unchecked } = await openEngineDirectory(directory);
   assert.deepEqual(unchecked, []);
   assert.ok((await engine.get(Buffer.from('key 0 0'))) !== undefined);
   assert.ok((await engine.get(Buffer.from('key 74 3'))) !== undefined);
   await engine.close();
-  await checkLevelFolder(folder, { tables: true });
-  await checkLevelFolder(join(root, 'nowhere'), { tables: true });
+  await checkLevelDirectory(directory, { tables: true });
+  await checkLevelDirectory(join(root, 'nowhere'), { tables: true });
 });
 
 test('what a crash left of a compaction is no damage: a table without its end that no manifest names', async () => {
-  const folder = await copy();
-  const table = await readFile(await fileOf(folder, TABLE));
-  await writeFile(join(folder, '099999.ldb'), table.subarray(0, table.length / 2));
-  const inUse = await checkLevelFolder(folder, { tables: true });
-  assert.deepEqual(inUse.toSorted(), tablesIn(await namesIn(folder)).slice(0, -1));
-  const { engine } = await openEngineFolder(folder);
+  const directory = await copy();
+  const table = await readFile(await fileOf(directory, TABLE));
+  await writeFile(join(directory, '099999.ldb'), table.subarray(0, table.length / 2));
+  const inUse = await checkLevelDirectory(directory, { tables: true });
+  assert.deepEqual(inUse.toSorted(), filterTableFiles(await listFileNames(directory)).slice(0, -1));
+  const { engine } = await openEngineDirectory(directory);
   assert.ok((await engine.get(Buffer.from('key 74 3'))) !== undefined);
   await engine.close();
 });
@@ -151,9 +155,9 @@ const MATRIX: readonly (readonly [
 
 for (const [what, kind, edit, message] of MATRIX) {
   test(what, async () => {
-    const folder = await copy();
-    await change(await fileOf(folder, kind), (bytes) => edit(bytes) ?? undefined);
-    await assertFound(folder, message);
+    const directory = await copy();
+    await change(await fileOf(directory, kind), (bytes) => edit(bytes) ?? undefined);
+    await assertFound(directory, message);
   });
 }
 
@@ -163,14 +167,14 @@ test('any changed byte of a table is found, wherever it lies: in rows, their ind
   for (let at = 0; at < bytes.length - FOOTER_BYTES; at += 29) {
     const changed = Buffer.from(bytes);
     changed[at]! ^= 1 << (at % 8);
-    assert.throws(() => checkTable(changed), isDamage, `at ${at} of ${bytes.length}`);
+    assert.throws(() => checkTable(changed), isCorruption, `at ${at} of ${bytes.length}`);
   }
 });
 
 const PIECE_HEADER_BYTES = 7;
 
 /** A log of one small record, one of several blocks, and a small one. */
-async function logWithLargeRecord(): Promise<{ readonly folder: string; readonly log: string }> {
+async function logWithLargeRecord(): Promise<{ readonly directory: string; readonly log: string }> {
   const running = join(root, `running-${++copies}`);
   const engine = await openLevelEngine(running);
   const put = (key: string, bytes: number): EngineWrite => {
@@ -179,46 +183,49 @@ async function logWithLargeRecord(): Promise<{ readonly folder: string; readonly
   await engine.write([put('first', 10)], { sync: true });
   await engine.write([put('large', 5 * LOG_BLOCK_BYTES)], { sync: true });
   await engine.write([put('last', 10)], { sync: true });
-  const folder = `${running}-killed`;
-  await cp(running, folder, { recursive: true });
+  const directory = `${running}-killed`;
+  await cp(running, directory, { recursive: true });
   await engine.close();
-  return { folder, log: await fileOf(folder, LOG) };
+  return { directory, log: await fileOf(directory, LOG) };
 }
 
 test('a write that a power cut has torn is no damage, whichever of its pages are there; with another one behind it, it is', async () => {
-  const { folder, log } = await logWithLargeRecord();
+  const { directory, log } = await logWithLargeRecord();
   const bytes = await readFile(log);
   const torn = (page: number): Buffer => Buffer.from(bytes).fill(0, page * 4096, (page + 1) * 4096);
   const endOfLarge = bytes.lastIndexOf(scanLevelLog(bytes).records.at(-1)!) - PIECE_HEADER_BYTES;
   for (let page = 1; page < 40; page++) {
     await writeFile(log, torn(page));
-    await assert.rejects(checkLevelFolder(folder, { tables: false }), /\.log at \d+: a record is missing/);
+    await assert.rejects(
+      checkLevelDirectory(directory, { tables: false }),
+      /\.log at \d+: a record is missing/,
+    );
     await writeFile(log, torn(page).subarray(0, endOfLarge));
-    await checkLevelFolder(folder, { tables: false });
+    await checkLevelDirectory(directory, { tables: false });
   }
-  const { engine } = await openEngineFolder(folder);
+  const { engine } = await openEngineDirectory(directory);
   assert.ok((await engine.get(Buffer.from('first'))) !== undefined);
   assert.equal(await engine.get(Buffer.from('large')), undefined);
   await engine.close();
 });
 
 test('a truncated table', async () => {
-  const folder = await copy();
-  await truncate(await fileOf(folder, TABLE), 1000);
-  await assertFound(folder, /\.ldb has 1000 bytes instead of \d+/);
+  const directory = await copy();
+  await truncate(await fileOf(directory, TABLE), 1000);
+  await assertFound(directory, /\.ldb has 1000 bytes instead of \d+/);
 });
 
 test('a manifest that lost its last word', async () => {
-  const folder = await copy();
-  await change(await fileOf(folder, MANIFEST), (bytes) => bytes.subarray(0, bytes.length - 3));
-  await assertFound(folder, /is missing/);
+  const directory = await copy();
+  await change(await fileOf(directory, MANIFEST), (bytes) => bytes.subarray(0, bytes.length - 3));
+  await assertFound(directory, /is missing/);
 });
 
 test('a truncated log is a torn one: the engine is what it was some batches ago, whole', async () => {
-  const folder = await copy();
-  const log = await fileOf(folder, LOG);
+  const directory = await copy();
+  const log = await fileOf(directory, LOG);
   await change(log, (bytes) => bytes.subarray(0, Math.floor(bytes.length / 2)));
-  const { engine } = await openEngineFolder(folder);
+  const { engine } = await openEngineDirectory(directory);
   const there: boolean[] = [];
   for (let batch = 0; batch < 75; batch++)
     there.push((await engine.get(Buffer.from(`key ${batch} 3`))) !== undefined);
@@ -234,36 +241,39 @@ for (const [what, kind] of [
   ['CURRENT', /^CURRENT$/],
 ] as const) {
   test(`${what} is missing`, async () => {
-    const folder = await copy();
-    await unlink(await fileOf(folder, kind));
-    await assertFound(folder, /is missing/);
+    const directory = await copy();
+    await unlink(await fileOf(directory, kind));
+    await assertFound(directory, /is missing/);
   });
 }
 
 test('a log that is missing between two shows in the numbers of the writes', async () => {
-  const folder = await copy();
-  const log = await fileOf(folder, LOG);
+  const directory = await copy();
+  const log = await fileOf(directory, LOG);
   const bytes = await readFile(log);
   // A later log whose writes go on where these end, as if this one had gone to a table that the manifest does not know.
-  const later = join(folder, '999999.log');
+  const later = join(directory, '999999.log');
   await writeFile(later, bytes);
-  await assert.rejects(checkLevelFolder(folder, { tables: false }), /write \d+ where \d+ should follow/);
+  await assert.rejects(
+    checkLevelDirectory(directory, { tables: false }),
+    /write \d+ where \d+ should follow/,
+  );
 });
 
 test('any single changed bit of manifest and log is found, or is in the last record', async () => {
   for (const kind of [MANIFEST, LOG]) {
     const file = await fileOf(whole, kind);
     const bytes = await readFile(file);
-    const folder = await copy();
-    const target = await fileOf(folder, kind);
+    const directory = await copy();
+    const target = await fileOf(directory, kind);
     const step = Math.max(1, Math.floor(bytes.length / 150));
     for (let at = 0; at < bytes.length; at += step) {
       const changed = Buffer.from(bytes);
       changed[at]! ^= 1 << (at % 8);
       await writeFile(target, changed);
-      const found = await checkLevelFolder(folder, { tables: false }).then(
+      const found = await checkLevelDirectory(directory, { tables: false }).then(
         () => false,
-        (why) => isDamage(why),
+        (reason) => isCorruption(reason),
       );
       assert.ok(found || at > bytes.length * 0.6, `${file} at ${at} of ${bytes.length}`);
     }
@@ -271,14 +281,14 @@ test('any single changed bit of manifest and log is found, or is in the last rec
 });
 
 test('what is put aside is kept, the newest alone, and a fresh engine takes its place', async () => {
-  const folder = join(root, 'home', 'engine');
+  const directory = join(root, 'home', 'engine');
   for (const round of [1, 2, 3]) {
-    const engine = await sealEngine(await openLevelEngine(folder));
+    const engine = await openChecksumEngine(await openLevelEngine(directory));
     await engine.write([{ kind: 'put', key: Buffer.from([0, 0, 0, 1]), value: Buffer.from(`${round}`) }], {
       sync: true,
     });
     await engine.close();
-    assert.equal(await putEngineAside(folder), `${folder}.damaged-${round}`);
-    assert.deepEqual(await namesIn(join(root, 'home')), [`engine.damaged-${round}`]);
+    assert.equal(await quarantineEngine(directory), `${directory}.damaged-${round}`);
+    assert.deepEqual(await listFileNames(join(root, 'home')), [`engine.damaged-${round}`]);
   }
 });

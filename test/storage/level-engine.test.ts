@@ -5,18 +5,18 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { openEngineFolder } from '../../src/storage/engine/engine-directory.js';
+import { openEngineDirectory } from '../../src/storage/engine/engine-directory.js';
 import { MAPPED_BYTES_MAX, openLevelEngine } from '../../src/storage/engine/level-engine.js';
 
 test('an engine that has large tables writes nothing until they need not be mapped: the one thread makes what uses up the maps', async (t) => {
-  const folder = await mkdtemp(join(tmpdir(), 'talus-level-engine-'));
-  t.after(() => rm(folder, { recursive: true, force: true }));
+  const directory = await mkdtemp(join(tmpdir(), 'talus-level-engine-'));
+  t.after(() => rm(directory, { recursive: true, force: true }));
   let resolve = (): void => {};
   const promise = new Promise<void>((resolved) => {
     resolve = resolved;
   });
   let told = 0;
-  const engine = await openLevelEngine(folder, {
+  const engine = await openLevelEngine(directory, {
     writeBufferBytes: 64 * 1024,
     onLargeTables: () => {
       told++;
@@ -44,9 +44,9 @@ test('an engine that has large tables writes nothing until they need not be mapp
 });
 
 test('of keys alone a step brings as many as it is asked for, however large their values', async (t) => {
-  const folder = await mkdtemp(join(tmpdir(), 'talus-level-engine-'));
-  t.after(() => rm(folder, { recursive: true, force: true }));
-  const engine = await openLevelEngine(folder);
+  const directory = await mkdtemp(join(tmpdir(), 'talus-level-engine-'));
+  t.after(() => rm(directory, { recursive: true, force: true }));
+  const engine = await openLevelEngine(directory);
   const keys = Array.from({ length: 300 }, (_, at) => Buffer.from(`key:${1000 + at}`));
   const value = Buffer.alloc(2000);
   await engine.write(
@@ -61,13 +61,13 @@ test('of keys alone a step brings as many as it is asked for, however large thei
 });
 
 test('a folder with large tables is told of before it opens, and once', async (t) => {
-  const folder = await mkdtemp(join(tmpdir(), 'talus-level-engine-'));
-  t.after(() => rm(folder, { recursive: true, force: true }));
+  const directory = await mkdtemp(join(tmpdir(), 'talus-level-engine-'));
+  t.after(() => rm(directory, { recursive: true, force: true }));
   const rowBytes = 1024 * 1024;
   let told = 0;
   const options = { writeBufferBytes: rowBytes, onLargeTables: async () => void told++ };
   const fill = async (): Promise<void> => {
-    const { engine } = await openEngineFolder(folder, options);
+    const { engine } = await openEngineDirectory(directory, options);
     for (let row = 0; row <= MAPPED_BYTES_MAX / rowBytes + 16; row++)
       await engine.write([{ kind: 'put', key: Buffer.from(`key ${row}`), value: randomBytes(rowBytes) }], {
         sync: false,

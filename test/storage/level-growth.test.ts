@@ -8,13 +8,13 @@ import { EmbeddedStore } from '../../src/pm/stores/embedded.js';
 import { silentLog } from '../../src/runtime/env.js';
 import { systemEnv } from '../../src/runtime/system-env.js';
 import type { EngineRange, EngineWrite } from '../../src/storage/engine/engine.js';
-import { openEngineFolder } from '../../src/storage/engine/engine-directory.js';
+import { openEngineDirectory } from '../../src/storage/engine/engine-directory.js';
 import {
-  checkLevelFolder,
-  namesIn,
-  sizeOf,
+  checkLevelDirectory,
+  fileSize,
+  filterTableFiles,
+  listFileNames,
   tableBytes,
-  tablesIn,
 } from '../../src/storage/engine/level-check.js';
 import { encodeLevelLog } from '../../src/storage/engine/level-encoder.js';
 import { LevelFiles } from '../../src/storage/engine/level-files.js';
@@ -24,7 +24,7 @@ import {
   rewriteManifest,
 } from '../../src/storage/engine/level-manifest.js';
 import { DeletedRanges } from '../../src/storage/engine/level-reclaim.js';
-import { allRows } from '../../src/storage/engine/rows.js';
+import { readAllRows } from '../../src/storage/engine/rows.js';
 import { EVERYTHING, putRow, rowKey, SYNCED, scratchDirectory } from './level-folders.js';
 
 const KIB = 1024;
@@ -34,7 +34,7 @@ test('MANIFEST and LOG stay within their limit, and reads and scans continue acr
   const path = await scratchDirectory(t);
   const limit = 4 * KIB;
   const rows = 20;
-  const { engine } = await openEngineFolder(path, { writeBufferBytes: 64 * KIB, logFileBytesMax: limit });
+  const { engine } = await openEngineDirectory(path, { writeBufferBytes: 64 * KIB, logFileBytesMax: limit });
   const writeAll = (version: number): Promise<void> =>
     engine.write(
       Array.from({ length: rows }, (_, row) => putRow(row, Buffer.alloc(4 * KIB, version))),
@@ -43,7 +43,10 @@ test('MANIFEST and LOG stay within their limit, and reads and scans continue acr
   await writeAll(0);
   const slowScan = engine.iterate(EVERYTHING);
   let acknowledged = 0;
-  const reads = [() => engine.get(rowKey(3)), async () => (await allRows(engine, EVERYTHING))[rows - 1]![1]];
+  const reads = [
+    () => engine.get(rowKey(3)),
+    async () => (await readAllRows(engine, EVERYTHING))[rows - 1]![1],
+  ];
   const readers = reads.map(async (read) => {
     for (let oldest = 0; oldest < 4 * rows; oldest = acknowledged) assert.ok((await read())![0]! >= oldest);
   });
@@ -53,24 +56,24 @@ test('MANIFEST and LOG stay within their limit, and reads and scans continue acr
     acknowledged = version;
     if (version % 4 === 0) assert.deepEqual((await slowScan.next(1))[0]![0], rowKey(version / 4 - 1));
     manifests.add(await currentManifestName(path));
-    for (const name of (await namesIn(path)).filter((each) => /^(MANIFEST|LOG)/.test(each)))
-      assert.ok(((await sizeOf(join(path, name))) ?? 0) < 3 * limit, `${name} is too large`);
+    for (const name of (await listFileNames(path)).filter((each) => /^(MANIFEST|LOG)/.test(each)))
+      assert.ok(((await fileSize(join(path, name))) ?? 0) < 3 * limit, `${name} is too large`);
   }
   await Promise.all(readers);
   await engine.close();
   assert.ok(manifests.size > 2, `${manifests.size} manifests`);
-  await checkLevelFolder(path, { tables: true });
+  await checkLevelDirectory(path, { tables: true });
 });
 
 test('an oversized MANIFEST and LOG of an earlier release are replaced at the start', async (t) => {
   const path = await scratchDirectory(t);
   const options = { writeBufferBytes: 64 * KIB };
-  let { engine } = await openEngineFolder(path, options);
+  let { engine } = await openEngineDirectory(path, options);
   // Long keys make the list of live tables span several blocks.
   const longKey = (row: number): Buffer => Buffer.concat([rowKey(row), Buffer.alloc(20 * KIB)]);
   for (let row = 0; row < 30; row++)
     await engine.write([{ kind: 'put', key: longKey(row % 12), value: rowKey(row) }], SYNCED);
-  const before = await allRows(engine, EVERYTHING);
+  const before = await readAllRows(engine, EVERYTHING);
   await engine.close();
   const manifest = await readManifest(path);
   await rewriteManifest(manifest);
@@ -78,44 +81,44 @@ test('an oversized MANIFEST and LOG of an earlier release are replaced at the st
   assert.ok(rewritten.fileBytes < manifest.fileBytes && rewritten.fileBytes > 32 * KIB);
   assert.deepEqual({ ...rewritten, fileBytes: 0 }, { ...manifest, fileBytes: 0 });
   await appendFile(join(path, 'LOG'), Buffer.alloc(MIB));
-  ({ engine } = await openEngineFolder(path, { ...options, logFileBytesMax: KIB }));
-  assert.deepEqual(await allRows(engine, EVERYTHING), before);
+  ({ engine } = await openEngineDirectory(path, { ...options, logFileBytesMax: KIB }));
+  assert.deepEqual(await readAllRows(engine, EVERYTHING), before);
   await engine.close();
-  assert.ok(((await sizeOf(join(path, 'LOG.old'))) ?? 0) < MIB);
+  assert.ok(((await fileSize(join(path, 'LOG.old'))) ?? 0) < MIB);
 });
 
 test('write-ahead logs are checked in numeric order when their numbers get a seventh digit', async (t) => {
   const path = await scratchDirectory(t);
-  const { engine } = await openEngineFolder(path);
+  const { engine } = await openEngineDirectory(path);
   await engine.close();
   const manifest = await readManifest(path);
   const older = join(path, '999999.log');
-  await rename(join(path, (await namesIn(path)).find((name) => name.endsWith('.log'))!), older);
+  await rename(join(path, (await listFileNames(path)).find((name) => name.endsWith('.log'))!), older);
   await rewriteManifest({ ...manifest, logNumber: 999_999, nextFileNumber: 1_000_001 });
   // The log has one batch with one write. Its sequence number follows the 7-byte record header.
   const nextBatch = (await readFile(older)).subarray(7);
   nextBatch[0]!++;
   await writeFile(join(path, '1000000.log'), encodeLevelLog(nextBatch));
-  assert.deepEqual(await checkLevelFolder(path, { tables: true }), []);
+  assert.deepEqual(await checkLevelDirectory(path, { tables: true }), []);
 });
 
 test('the output of a failed compaction is removed, and live tables stay', async (t) => {
   const path = await scratchDirectory(t);
-  const { engine } = await openEngineFolder(path, { writeBufferBytes: 64 * KIB });
+  const { engine } = await openEngineDirectory(path, { writeBufferBytes: 64 * KIB });
   for (let row = 0; row < 4; row++) await engine.write([putRow(row, randomBytes(80 * KIB))], SYNCED);
   await engine.close();
-  const live = await checkLevelFolder(path, { tables: false });
+  const live = await checkLevelDirectory(path, { tables: false });
   await writeFile(join(path, '000999.ldb'), 'unfinished');
   await new LevelFiles(path, MIB).removeUnlistedTables();
   assert.ok(live.length > 0);
-  assert.deepEqual(tablesIn(await namesIn(path)), live.toSorted());
+  assert.deepEqual(filterTableFiles(await listFileNames(path)), live.toSorted());
 });
 
 for (const isRestarted of [false, true]) {
   test(`deleted rows return their disk space${isRestarted ? ' after a restart' : ''}`, async (t) => {
     const path = await scratchDirectory(t);
     const options = { writeBufferBytes: MIB };
-    let { engine } = await openEngineFolder(path, options);
+    let { engine } = await openEngineDirectory(path, options);
     const rows = Array.from({ length: 60 }, (_, row) => row);
     for (const row of rows) await engine.write([putRow(row, randomBytes(100 * KIB))], { sync: false });
     await engine.write(
@@ -124,7 +127,7 @@ for (const isRestarted of [false, true]) {
     );
     if (isRestarted) {
       await engine.close();
-      ({ engine } = await openEngineFolder(path, options));
+      ({ engine } = await openEngineDirectory(path, options));
     }
     assert.equal(await engine.reclaimSpace!('scheduled'), false, 'nothing is compacted unasked');
     assert.ok((await tableBytes(path)) > 4 * MIB);
@@ -132,7 +135,7 @@ for (const isRestarted of [false, true]) {
     while (await engine.reclaimSpace!('scheduled'));
     assert.ok((await tableBytes(path)) < MIB, `${await tableBytes(path)} bytes are left`);
     assert.deepEqual(
-      (await allRows(engine, EVERYTHING)).map(([key]) => key),
+      (await readAllRows(engine, EVERYTHING)).map(([key]) => key),
       [rowKey(0)],
     );
     await engine.close();

@@ -4,19 +4,19 @@ import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { openLevelEngine } from '../../src/storage/engine/level-engine.js';
-import { isLevelHeld } from '../../src/storage/engine/level-lock.js';
-import { temporaryFolder } from '../pm/real.js';
+import { isLevelLocked } from '../../src/storage/engine/level-lock.js';
+import { temporaryDirectory } from '../pm/real.js';
 
 test('an engine that is open is held, one that was closed is not, and asking makes none', async (context) => {
-  const path = join(await temporaryFolder(context), 'engine');
-  assert.equal(await isLevelHeld(path), false);
+  const path = join(await temporaryDirectory(context), 'engine');
+  assert.equal(await isLevelLocked(path), false);
   const engine = await openLevelEngine(path);
-  assert.equal(await isLevelHeld(path), true);
+  assert.equal(await isLevelLocked(path), true);
   await engine.close();
   const files = async (): Promise<readonly string[]> =>
     (await readdir(path)).filter((name) => !name.startsWith('LOG'));
   const before = await files();
-  assert.equal(await isLevelHeld(path), false);
+  assert.equal(await isLevelLocked(path), false);
   assert.deepEqual(await files(), before);
   await (await openLevelEngine(path)).close();
 });

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { appendFile, truncate } from 'node:fs/promises';
 import { test } from 'node:test';
-import { openEngineFolder } from '../../src/storage/engine/engine-directory.js';
+import { openEngineDirectory } from '../../src/storage/engine/engine-directory.js';
 import { encodeLevelLog } from '../../src/storage/engine/level-encoder.js';
 import { LOG_BLOCK_BYTES } from '../../src/storage/engine/level-format.js';
 import { readManifest } from '../../src/storage/engine/level-manifest.js';
@@ -48,12 +48,12 @@ for (const [padding, pad] of [
 ] as const) {
   test(`a MANIFEST with more than 2 GiB of ${padding} opens`, async (t) => {
     const path = await scratchDirectory(t);
-    let { engine } = await openEngineFolder(path, { writeBufferBytes: 64 * 1024 });
+    let { engine } = await openEngineDirectory(path, { writeBufferBytes: 64 * 1024 });
     for (let row = 0; row < 10; row++) await engine.write([putRow(row, Buffer.alloc(40_000, row))], SYNCED);
     await engine.close();
     const { file, fileBytes } = await readManifest(path);
     await pad(file, fileBytes);
-    ({ engine } = await openEngineFolder(path));
+    ({ engine } = await openEngineDirectory(path));
     for (let row = 0; row < 10; row++)
       assert.deepEqual(await engine.get(rowKey(row)), Buffer.alloc(40_000, row));
     await engine.close();

@@ -15,13 +15,13 @@ import { run } from '../cluster/processes.js';
 const skip = !existsSync('/proc/self/task') && 'no /proc';
 const STORAGE = pathToFileURL(join(packageRoot(), 'dist', 'src', 'storage')).href;
 
-let folder = '';
+let directory = '';
 
 before(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'talus-level-process-'));
+  directory = await mkdtemp(join(tmpdir(), 'talus-level-process-'));
 });
 
-after(() => rm(folder, { recursive: true, force: true }));
+after(() => rm(directory, { recursive: true, force: true }));
 
 /** Runs `script` in a fresh process and answers what it printed. */
 async function tell(script: string): Promise<unknown> {
@@ -29,10 +29,10 @@ async function tell(script: string): Promise<unknown> {
     import { readdirSync, readFileSync } from 'node:fs';
     import { openLevelEngine } from '${STORAGE}/engine/level-engine.js';
     import { lowerCompaction, useUpMaps } from '${STORAGE}/engine/level-process.js';
-    const aside = ${JSON.stringify(join(folder, 'aside'))};
+    const aside = ${JSON.stringify(join(directory, 'aside'))};
     /** Each table of an engine is read; answers how many of them are mapped. */
     const mappedTables = async () => {
-      const engine = await openLevelEngine(${JSON.stringify(join(folder, 'engine'))}, { writeBufferBytes: 64 * 1024 });
+      const engine = await openLevelEngine(${JSON.stringify(join(directory, 'engine'))}, { writeBufferBytes: 64 * 1024 });
       const keys = [0, 1, 2, 3, 4, 5].map((i) => Buffer.from('key ' + i));
       for (const key of keys) await engine.write([{ kind: 'put', key, value: Buffer.alloc(100_000) }], { sync: true });
       for (const row of await engine.getMany(keys)) if (row?.length !== 100_000) throw new Error('a row is lost');
@@ -65,10 +65,10 @@ test('with the maps used up no table is mapped, the first time and the next', { 
 test('nothing stays in the folder, and what a process left there that died over it is no hindrance', {
   skip,
 }, async () => {
-  await mkdir(join(folder, 'aside'));
-  await writeFile(join(folder, 'aside', 'CURRENT'), 'MANIFEST-000000\n');
+  await mkdir(join(directory, 'aside'));
+  await writeFile(join(directory, 'aside', 'CURRENT'), 'MANIFEST-000000\n');
   assert.equal(await tell(UNMAPPED), 0);
-  assert.ok(!existsSync(join(folder, 'aside')));
+  assert.ok(!existsSync(join(directory, 'aside')));
 });
 
 test('one thread gives way to all others, and the maps are used up all the same', { skip }, async () => {
@@ -89,9 +89,9 @@ test('the thread gives way at each start of six', { skip }, async () => {
 });
 
 test('a folder that cannot be made is said, and the engine opens without it', { skip }, async () => {
-  await writeFile(join(folder, 'file'), '');
+  await writeFile(join(directory, 'file'), '');
   const script = `
-    const why = await lowerCompaction('${join(folder, 'file', 'aside')}').then(() => 'done', String);
+    const why = await lowerCompaction('${join(directory, 'file', 'aside')}').then(() => 'done', String);
     const again = await useUpMaps(aside).then(() => 'done', String);
     console.log(JSON.stringify([why === 'done', again, await mappedTables()]));`;
   assert.deepEqual(await tell(script), [false, 'done', 0]);

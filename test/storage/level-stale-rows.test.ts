@@ -5,12 +5,12 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { ClassicLevel } from 'classic-level';
-import { openEngineFolder } from '../../src/storage/engine/engine-directory.js';
-import { namesIn, tablesIn } from '../../src/storage/engine/level-check.js';
+import { openEngineDirectory } from '../../src/storage/engine/engine-directory.js';
+import { filterTableFiles, listFileNames } from '../../src/storage/engine/level-check.js';
 import { openLevelEngine } from '../../src/storage/engine/level-engine.js';
 import { readManifest, rewriteManifest, userKey } from '../../src/storage/engine/level-manifest.js';
 import { findSuspectKeys } from '../../src/storage/engine/level-repair.js';
-import { allRows } from '../../src/storage/engine/rows.js';
+import { readAllRows } from '../../src/storage/engine/rows.js';
 import {
   type Database,
   databaseOf,
@@ -123,7 +123,7 @@ test('no snapshot is open during two consecutive writes or compactions', async (
     SYNCED,
   );
   let isWriting = true;
-  const readers = [() => engine.getMany(keys), () => allRows(engine, EVERYTHING)].map(async (read) => {
+  const readers = [() => engine.getMany(keys), () => readAllRows(engine, EVERYTHING)].map(async (read) => {
     while (isWriting) await read();
   });
   for (let round = 0; round < 4; round++) {
@@ -144,8 +144,8 @@ test('a key that an earlier release left split stays correct when LevelDB separa
   const key = await writeSplitDatabase(path);
   const repaired: number[] = [];
   const onRepaired = (rows: number): void => void repaired.push(rows);
-  await (await openEngineFolder(path, { onRepaired })).engine.close();
-  await (await openEngineFolder(path, { onRepaired })).engine.close();
+  await (await openEngineDirectory(path, { onRepaired })).engine.close();
+  await (await openEngineDirectory(path, { onRepaired })).engine.close();
   assert.equal(repaired.length, 1, 'only the first start repairs');
   await invert(path, key);
   assert.equal(await rawVersion(path, key), VERSIONS);
@@ -161,7 +161,7 @@ test('a key that already reads stale is repaired at the start', async (t) => {
   const key = await writeSplitDatabase(path);
   await invert(path, key);
   assert.ok((await rawVersion(path, key))! < VERSIONS, 'LevelDB returns an overwritten value');
-  const { engine } = await openEngineFolder(path);
+  const { engine } = await openEngineDirectory(path);
   const values = await engine.getMany(Array.from({ length: ROWS }, (_, row) => rowKey(row)));
   await engine.close();
   assert.deepEqual(
@@ -179,7 +179,7 @@ test('a scan fails at once if a table is unreadable, instead of returning the ro
   }
   await (await openRaw(path)).close();
   const engine = await openLevelEngine(path);
-  await rm(join(path, tablesIn(await namesIn(path)).at(-1)!));
+  await rm(join(path, filterTableFiles(await listFileNames(path)).at(-1)!));
   await assert.rejects(engine.iterate(EVERYTHING).next(1), /\.ldb/);
   await engine.close();
 });

@@ -5,16 +5,16 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { ClassicLevel } from 'classic-level';
-import { checkLevelFolder } from '../../src/storage/engine/level-check.js';
-import { levelFiles } from '../../src/storage/engine/level-encoder.js';
+import { checkLevelDirectory } from '../../src/storage/engine/level-check.js';
+import { encodeLevelDatabase } from '../../src/storage/engine/level-encoder.js';
 
 test('a database made of bytes holds its keys, a table each, and every checksum', async (t) => {
-  const folder = await mkdtemp(join(tmpdir(), 'talus-level-writer-'));
-  t.after(() => rm(folder, { recursive: true, force: true }));
+  const directory = await mkdtemp(join(tmpdir(), 'talus-level-writer-'));
+  t.after(() => rm(directory, { recursive: true, force: true }));
   const keys = ['a', 'bc', 'd'.repeat(200), 'e'].map((key) => Buffer.from(key));
-  for (const [name, content] of levelFiles(keys)) await writeFile(join(folder, name), content);
-  assert.equal((await checkLevelFolder(folder, { tables: true })).length, keys.length);
-  const database: ClassicLevel<Buffer, Buffer> = new ClassicLevel(folder, {
+  for (const [name, content] of encodeLevelDatabase(keys)) await writeFile(join(directory, name), content);
+  assert.equal((await checkLevelDirectory(directory, { tables: true })).length, keys.length);
+  const database: ClassicLevel<Buffer, Buffer> = new ClassicLevel(directory, {
     keyEncoding: 'buffer',
     valueEncoding: 'buffer',
   });

@@ -87,7 +87,7 @@ function change(before: ModelReplica, record: BinlogRecord): Partial<ModelReplic
     case 'snapshot': {
       const matches = before.entries.some((each) => each.index === record.index && each.term === record.term);
       const entries = matches ? before.entries.filter(({ index }) => index > record.index) : [];
-      return { mark: record.mark.toString(), startIndex: record.index, entries };
+      return { mark: record.metadata.toString(), startIndex: record.index, entries };
     }
     case 'tombstone':
       return { ...NEWBORN, descriptor: before.descriptor, tombstone: record.tombstone.toString() };
@@ -105,12 +105,12 @@ export function difference(
     const found = opened.replicas.get(id);
     const wanted = state.get(id);
     if (found === undefined || wanted === undefined) return `replica ${id} ${found ? 'invented' : 'lost'}`;
-    if (found.damaged !== undefined) return `replica ${id} damaged: ${found.damaged}`;
+    if (found.corruptionReason !== undefined) return `replica ${id} damaged: ${found.corruptionReason}`;
     const from = Math.max(needed(id), wanted.startIndex);
     const left = {
       descriptor: found.descriptor.toString(),
       tombstone: found.tombstone?.toString(),
-      mark: found.snapshot?.mark.toString(),
+      mark: found.snapshot?.metadata.toString(),
       term: found.hardState.term,
       votedFor: found.hardState.votedFor,
       ledTerms: found.ledTerms,

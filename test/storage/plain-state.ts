@@ -12,13 +12,13 @@ import { decodeEntry } from '../../src/slot/model/log-entry.js';
 import { pageKey } from '../../src/slot/model/page-keys.js';
 import type { BytesRecord, KeyRecord } from '../../src/slot/model/txn.js';
 import type { Body, Generation, PagedBody } from '../../src/slot/model/value-body.js';
-import { dueOf as dueMsOf } from '../../src/slot/state/pool/cached-record.js';
+import { nextExpiryOf as dueMsOf } from '../../src/slot/state/pool/cached-record.js';
 import { decodeMeta, decodeRecord, type StateMeta } from '../../src/slot/state/record-codec.js';
 import { InlineOrdered } from '../../src/slot/state/values/inline-collections.js';
 import { InlineScores } from '../../src/slot/state/values/inline-scores.js';
 import { FIRST_SPARSE_PAGE } from '../../src/slot/state/values/sparse-pages.js';
 import { stringAt } from '../../src/slot/tree/byte-list.js';
-import { decodePage, type LeafPage, rowsOf } from '../../src/slot/tree/page.js';
+import { cellCount, decodePage, type LeafPage } from '../../src/slot/tree/page.js';
 import type { BinlogEntry } from '../../src/storage/binlog/binlog.js';
 import { FakeSlot } from '../commands/fake-slot.js';
 
@@ -51,7 +51,7 @@ function applyTo(slot: FakeSlot, { index, data }: BinlogEntry): void {
   const entry = decodeEntry(data);
   slot.nowMs = entry.timeMs;
   let position = 0;
-  for (const group of entry.groups) {
+  for (const group of entry.bodies) {
     assert.ok(group.kind !== 'step');
     for (const argv of group.commands) {
       const txn = slot.begin();
@@ -59,7 +59,7 @@ function applyTo(slot: FakeSlot, { index, data }: BinlogEntry): void {
       const { failed } = stateMachine.apply(txn, argv, {
         nowMs: entry.timeMs,
         index,
-        rules: entry.rules,
+        featureLevel: entry.featureLevel,
         random,
       });
       if (!failed) slot.commit(txn);
@@ -154,7 +154,9 @@ function inlineParts(body: Body): readonly string[][] {
   if (body.form === 'items') return [body.list.items.map(hexOf)];
   const members = new InlineOrdered(body.members);
   const trees = body.form === 'sorted' ? [members, new InlineScores(body, members)] : [members];
-  return trees.map((tree) => [...tree.from(0, 'up')].map(({ key, value }) => `${hex(key)}=${hex(value)}`));
+  return trees.map((tree) =>
+    [...tree.iterateFrom(0, 'up')].map(({ key, value }) => `${hex(key)}=${hex(value)}`),
+  );
 }
 
 function pagedParts(
@@ -170,7 +172,7 @@ function pagedParts(
     );
     const page = decodePage(bytes);
     if (page.kind === 'inner') return page.children.flatMap(walk);
-    return Array.from({ length: rowsOf(page) }, (_, row) => {
+    return Array.from({ length: cellCount(page) }, (_, row) => {
       const first = hex(stringAt(page.strings, row * page.width));
       return page.width === 1 ? first : `${first}=${hex(stringAt(page.strings, row * 2 + 1))}`;
     });

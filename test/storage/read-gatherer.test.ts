@@ -2,22 +2,25 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
-import { ReadGatherer } from '../../src/storage/engine/read-batcher.js';
+import { ReadBatcher } from '../../src/storage/engine/read-batcher.js';
 
 const keysOf = (...names: readonly string[]): Buffer[] => names.map((name) => Buffer.from(name));
 const textsOf = (rows: readonly (Buffer | undefined)[]) => rows.map((row) => row?.toString());
 
 /** Answers a read when it is told to. */
 class SlowStore {
-  readonly reads: { readonly keys: readonly string[]; end(why?: Error): void }[] = [];
-  readonly gatherer = new ReadGatherer(
+  readonly reads: { readonly keys: readonly string[]; end(reason?: Error): void }[] = [];
+  readonly gatherer = new ReadBatcher(
     (keys) =>
       new Promise((resolve, reject) => {
         const names = keys.map((key) => key.toString());
         const rows = names.map((name) =>
           name.startsWith('no ') ? undefined : Buffer.from(`value of ${name}`),
         );
-        this.reads.push({ keys: names, end: (why) => (why === undefined ? resolve(rows) : reject(why)) });
+        this.reads.push({
+          keys: names,
+          end: (reason) => (reason === undefined ? resolve(rows) : reject(reason)),
+        });
       }),
   );
   /** One read after the other ends, until nothing is asked for. */
@@ -96,11 +99,11 @@ test('a read that fails fails for those that went with it, and the next one goes
 
 test('it is settled when the last one has its answer', async () => {
   const store = new SlowStore();
-  const answered: string[] = [];
+  const replied: string[] = [];
   const asked = Array.from({ length: 200 }, (_, i) =>
-    store.gatherer.get(keysOf(`${i}`)).then(() => answered.push(`${i}`)),
+    store.gatherer.get(keysOf(`${i}`)).then(() => replied.push(`${i}`)),
   );
-  const settled = store.gatherer.settled().then(() => answered.length);
+  const settled = store.gatherer.settled().then(() => replied.length);
   await store.endAll();
   assert.equal(await settled, 200);
   await Promise.all(asked);

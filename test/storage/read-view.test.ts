@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Random, seededRandom } from '../../src/runtime/random.js';
-import { PartedEngine } from '../../src/slot/engine/range-mapped-engine.js';
+import { RangeMappedEngine } from '../../src/slot/engine/range-mapped-engine.js';
 import { recordKey, stateRange } from '../../src/slot/model/key-encoding.js';
-import { isDamage } from '../../src/storage/corruption.js';
-import { sealedRows } from '../../src/storage/engine/checksum-engine.js';
+import { isCorruption } from '../../src/storage/corruption.js';
+import { withChecksums } from '../../src/storage/engine/checksum-engine.js';
 import type { EngineIterator, EngineWrite } from '../../src/storage/engine/engine.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
 import { type UndoSpace, ViewExpired } from '../../src/storage/engine/read-view.js';
-import { allRows, nextRows } from '../../src/storage/engine/rows.js';
+import { readAllRows, readNextRows } from '../../src/storage/engine/rows.js';
 import { u32 } from '../../src/util/bytes.js';
 
 const SYNCED = { sync: true };
@@ -25,14 +25,14 @@ const put = (stateId: number, row: number, value: string | Buffer): EngineWrite 
 });
 const remove = (stateId: number, row: number): EngineWrite => ({ kind: 'delete', key: keyOf(stateId, row) });
 const rest = (view: EngineIterator): Promise<string[]> =>
-  nextRows(view, ROWS, (_key, value) => value.toString());
+  readNextRows(view, ROWS, (_key, value) => value.toString());
 
 function undoSpace(stateId = UNDO_ID, bytesMax = Number.POSITIVE_INFINITY): UndoSpace & { releases: number } {
   return {
     releases: 0,
     prefix: u32(stateId),
     mayHold: (bytes) => bytes <= bytesMax,
-    yieldTurn: async () => {},
+    yieldToEventLoop: async () => {},
     release() {
       this.releases++;
     },
@@ -52,7 +52,7 @@ function shuffledEngine(random: Random): MemoryEngine {
 test('views of different moments return their own rows during random writes, also across a split', async () => {
   for (let seed = 0; seed < 60; seed++) {
     const random = seededRandom(seed);
-    const engine = new PartedEngine(shuffledEngine(random));
+    const engine = new RangeMappedEngine(shuffledEngine(random));
     let ownerOf = (_row: number): number => 1;
     const readers: Promise<void>[] = [];
     const read = async (view: EngineIterator, expected: unknown): Promise<void> => {
@@ -75,13 +75,16 @@ test('views of different moments return their own rows during random writes, als
       });
       await engine.write(batch, SYNCED);
       if (round === 9) {
-        const left = engine.lay(2, [{ from: 0, to: ROWS / 2, under: 1 }]);
-        await engine.write([...left, ...engine.lay(3, [{ from: ROWS / 2, to: 16_384, under: 1 }])], SYNCED);
+        const left = engine.setMappings(2, [{ from: 0, to: ROWS / 2, physicalId: 1 }]);
+        await engine.write(
+          [...left, ...engine.setMappings(3, [{ from: ROWS / 2, to: 16_384, physicalId: 1 }])],
+          SYNCED,
+        );
         ownerOf = (row) => (row < ROWS / 2 ? 2 : 3);
       }
       if (round % 4 !== 0) continue;
       const range = stateRange(ownerOf(random.below(ROWS)));
-      const expected = await allRows(engine, range);
+      const expected = await readAllRows(engine, range);
       readers.push(read(engine.openView(range, undoSpace(UNDO_ID + round)), expected));
     }
     await Promise.all(readers);
@@ -89,14 +92,14 @@ test('views of different moments return their own rows during random writes, als
 });
 
 test('a row is saved once, and only while the view has not read it', async () => {
-  const engine = new PartedEngine(new MemoryEngine());
+  const engine = new RangeMappedEngine(new MemoryEngine());
   const writeAll = (value: string): Promise<void> =>
     engine.write(
       [0, 1, 2].map((row) => put(1, row, value)),
       SYNCED,
     );
   const savedRows = async (): Promise<number> =>
-    (await allRows(engine, { from: u32(UNDO_ID), to: Buffer.concat([u32(UNDO_ID), u32(2)]) })).length;
+    (await readAllRows(engine, { from: u32(UNDO_ID), to: Buffer.concat([u32(UNDO_ID), u32(2)]) })).length;
   await writeAll('old');
   const undo = undoSpace();
   const view = engine.openView(stateRange(1), undo);
@@ -111,7 +114,7 @@ test('a row is saved once, and only while the view has not read it', async () =>
 
 test('the old values of a large deletion are written ahead in bounded batches', async (t) => {
   const memory = new MemoryEngine();
-  const engine = new PartedEngine(memory);
+  const engine = new RangeMappedEngine(memory);
   const rows = Array.from({ length: 2000 }, (_, row) => row);
   await engine.write(
     rows.map((row) => put(1, row, Buffer.alloc(8000, row))),
@@ -131,13 +134,13 @@ test('the old values of a large deletion are written ahead in bounded batches', 
     assert.ok(bytes < 7_000_000, `a batch of ${bytes} bytes`);
   }
   assert.deepEqual(
-    await nextRows(view, 3000, (_key, value) => value[0]),
+    await readNextRows(view, 3000, (_key, value) => value[0]),
     rows.map((row) => row % 256),
   );
 });
 
 test('a view that may not grow expires and releases its space, and the write succeeds', async () => {
-  const engine = new PartedEngine(new MemoryEngine());
+  const engine = new RangeMappedEngine(new MemoryEngine());
   await engine.write([put(1, 0, 'old'.repeat(100))], SYNCED);
   const undo = undoSpace(UNDO_ID, 100);
   const view = engine.openView(stateRange(1), undo);
@@ -149,9 +152,9 @@ test('a view that may not grow expires and releases its space, and the write suc
 
 test('a corrupt old value fails the view and not the write that replaces it', async () => {
   const memory = new MemoryEngine();
-  const engine = new PartedEngine(sealedRows(memory));
+  const engine = new RangeMappedEngine(withChecksums(memory));
   await memory.write([put(1, 0, 'no checksum')], SYNCED);
   const view = engine.openView(stateRange(1), undoSpace());
   await engine.write([put(1, 0, 'new')], SYNCED);
-  await assert.rejects(view.next(1), isDamage);
+  await assert.rejects(view.next(1), isCorruption);
 });

@@ -9,26 +9,26 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Disk, whyNoDisks } from '../../jepsen-style/disks.js';
+import { Disk, reasonNoDisks } from '../../jepsen-style/disks.js';
 import { silentLog } from '../../src/runtime/env.js';
 import { systemEnv } from '../../src/runtime/system-env.js';
-import { STARVED } from '../../src/storage/disk-space.js';
+import { DISK_FULL } from '../../src/storage/disk-space.js';
 import { openLevelEngine } from '../../src/storage/engine/level-engine.js';
-import { openSteadyEngine } from '../../src/storage/engine/reopening-engine.js';
+import { openReopeningEngine } from '../../src/storage/engine/reopening-engine.js';
 import { nodeFiles } from '../../src/storage/node-files.js';
 import { putRow, rowKey, SYNCED } from './level-folders.js';
 import { append, descriptor, entry, open } from './log-model.js';
 
-const skip = whyNoDisks() ?? false;
+const skip = reasonNoDisks() ?? false;
 const MIB = 1 << 20;
 const BALLAST = 'ballast';
 
-async function onSmallDisk(mib: number, run: (folder: string) => Promise<void>): Promise<void> {
+async function onSmallDisk(mib: number, run: (directory: string) => Promise<void>): Promise<void> {
   const root = mkdtempSync(join(tmpdir(), 'talus-real-disk-'));
   const disk = new Disk(join(root, 'image'), join(root, 'mount'));
   try {
     disk.make(mib);
-    await run(disk.folder);
+    await run(disk.directory);
   } finally {
     disk.unmountNow();
     rmSync(root, { recursive: true, force: true });
@@ -36,12 +36,12 @@ async function onSmallDisk(mib: number, run: (folder: string) => Promise<void>):
 }
 
 /** To the last block. */
-function fill(folder: string): void {
+function fill(directory: string): void {
   for (const bytes of [MIB, 4096]) {
     try {
-      for (;;) writeFileSync(join(folder, BALLAST), Buffer.alloc(bytes, 1), { flag: 'a' });
-    } catch (why) {
-      assert.equal((why as NodeJS.ErrnoException).code, 'ENOSPC');
+      for (;;) writeFileSync(join(directory, BALLAST), Buffer.alloc(bytes, 1), { flag: 'a' });
+    } catch (error) {
+      assert.equal((error as NodeJS.ErrnoException).code, 'ENOSPC');
     }
   }
 }
@@ -54,8 +54,8 @@ for (const [sync, unsynced] of [
 ] as const) {
   const road = `${sync}${unsynced ? ', synced later' : ''}`;
   test(`the log waits on a full ext4 and goes on when it is emptied: ${road}`, { skip }, () =>
-    onSmallDisk(24, async (folder) => {
-      const files = nodeFiles(folder, { sync });
+    onSmallDisk(24, async (directory) => {
+      const files = nodeFiles(directory, { sync });
       const { binlog } = await open(files, undefined, { segmentBytes: 2 * MIB, binlogBytesMax: 64 * MIB });
       await binlog.append([descriptor(1)]);
       const text = 'x'.repeat(50_000);
@@ -69,27 +69,27 @@ for (const [sync, unsynced] of [
         return last;
       };
       for (let i = 0; i < 20; i++) await more();
-      fill(folder);
+      fill(directory);
       // The zeros ahead are the log's own room: they take some batches more.
       const waiting: Promise<void>[] = [];
       for (let i = 0; i < 60; i++) waiting.push(more());
-      while (binlog.space !== STARVED) await sleep(5);
-      await binlog.sampleSpace();
-      assert.equal(binlog.space, STARVED, 'no room, no promise');
-      rmSync(join(folder, BALLAST));
+      while (binlog.diskState !== DISK_FULL) await sleep(5);
+      await binlog.sampleDiskState();
+      assert.equal(binlog.diskState, DISK_FULL, 'no room, no promise');
+      rmSync(join(directory, BALLAST));
       const all = Promise.all(waiting);
       let isDone = false;
       void all.then(() => {
         isDone = true;
       });
       while (!isDone) {
-        await binlog.sampleSpace();
+        await binlog.sampleDiskState();
         await sleep(5);
       }
       await more();
       await binlog.close();
-      const { replicas, damage } = await open(nodeFiles(folder, { sync }));
-      assert.deepEqual(damage, []);
+      const { replicas, corruption } = await open(nodeFiles(directory, { sync }));
+      assert.deepEqual(corruption, []);
       assert.equal(replicas.get(1)!.entries.length, index);
       assert.ok(replicas.get(1)!.entries.every(({ data }) => data.toString() === text));
     }),
@@ -97,21 +97,21 @@ for (const [sync, unsynced] of [
 }
 
 test('LevelDB on a full ext4 answers reads, and takes what waited when it is emptied', { skip }, () =>
-  onSmallDisk(64, async (folder) => {
-    const files = nodeFiles(folder);
-    const path = join(folder, 'engine');
-    const engine = await openSteadyEngine({
+  onSmallDisk(64, async (directory) => {
+    const files = nodeFiles(directory);
+    const path = join(directory, 'engine');
+    const engine = await openReopeningEngine({
       env: systemEnv(silentLog),
       open: () => openLevelEngine(path, { writeBufferBytes: 2 * MIB }),
       freeBytes: () => files.freeBytes(),
-      roomBytes: 16 * MIB,
+      reopenFreeBytesMin: 16 * MIB,
     });
     const key = (i: number): Buffer => Buffer.from(`key ${i}`);
     const value = (i: number): Buffer => Buffer.alloc(100_000, i);
     const write = (i: number): Promise<void> =>
       engine.write([{ kind: 'put', key: key(i), value: value(i) }], { sync: true });
     for (let i = 0; i < 50; i++) await write(i);
-    fill(folder);
+    fill(directory);
     let done = 50;
     const waiting = Array.from({ length: 40 }, (_, i) =>
       write(50 + i).then(() => {
@@ -121,7 +121,7 @@ test('LevelDB on a full ext4 answers reads, and takes what waited when it is emp
     await sleep(500);
     assert.ok(done < 90, 'what finds no room waits');
     for (let i = 0; i < 50; i++) assert.deepEqual(await engine.get(key(i)), value(i), 'reads go on');
-    rmSync(join(folder, BALLAST));
+    rmSync(join(directory, BALLAST));
     await Promise.all(waiting);
     await engine.close();
     const again = await openLevelEngine(path);
@@ -134,25 +134,25 @@ test(
   'a compaction that fills the disk gives its space back, and writes resume',
   { skip, timeout: 120_000 },
   () =>
-    onSmallDisk(64, async (folder) => {
-      const files = nodeFiles(folder);
-      const openLevel = () => openLevelEngine(join(folder, 'engine'), { writeBufferBytes: 64 * MIB });
+    onSmallDisk(64, async (directory) => {
+      const files = nodeFiles(directory);
+      const openLevel = () => openLevelEngine(join(directory, 'engine'), { writeBufferBytes: 64 * MIB });
       const rows = Array.from({ length: 22 }, (_, row) => putRow(row, randomBytes(MIB)));
       const first = await openLevel();
       await first.write(rows, SYNCED);
       await first.close();
       let openings = 0;
-      const engine = await openSteadyEngine({
+      const engine = await openReopeningEngine({
         env: systemEnv(silentLog),
         open: () => {
           openings++;
           return openLevel();
         },
         freeBytes: () => files.freeBytes(),
-        roomBytes: 16 * MIB,
+        reopenFreeBytesMin: 16 * MIB,
       });
       // The remaining space is enough to start the compaction, and too little for its output.
-      writeFileSync(join(folder, BALLAST), Buffer.alloc((await files.freeBytes()) - 17 * MIB, 1));
+      writeFileSync(join(directory, BALLAST), Buffer.alloc((await files.freeBytes()) - 17 * MIB, 1));
       await engine.write([{ kind: 'delete', key: rowKey(0) }], SYNCED);
       assert.equal(await engine.reclaimSpace!('deleted'), false);
       await engine.write([putRow(0, Buffer.from('again'))], SYNCED);

@@ -1,11 +1,11 @@
 /** Rows that rot are found by whoever reads them, and by nobody else; folders of other versions are refused. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { isDamage } from '../../src/storage/corruption.js';
-import { sealEngine } from '../../src/storage/engine/checksum-engine.js';
+import { isCorruption } from '../../src/storage/corruption.js';
+import { openChecksumEngine } from '../../src/storage/engine/checksum-engine.js';
 import type { Engine, EngineWrite } from '../../src/storage/engine/engine.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
-import { allRows } from '../../src/storage/engine/rows.js';
+import { readAllRows } from '../../src/storage/engine/rows.js';
 
 const key = (text: string): Buffer => Buffer.from(`\x00\x00\x00\x07${text}`, 'latin1');
 const put = (text: string, value: string): EngineWrite => ({
@@ -17,14 +17,14 @@ const synced = { sync: true };
 
 async function withRows(): Promise<{ readonly raw: MemoryEngine; readonly engine: Engine }> {
   const raw = new MemoryEngine();
-  const engine = await sealEngine(raw);
+  const engine = await openChecksumEngine(raw);
   await engine.write([put('a', 'first'), put('b', ''), put('c', 'third')], synced);
   return { raw, engine };
 }
 
 async function all(engine: Engine, keysOnly: boolean): Promise<number> {
   const range = { from: key(''), to: key('z') };
-  return (await allRows(engine, keysOnly ? { ...range, keysOnly: true } : range)).length;
+  return (await readAllRows(engine, keysOnly ? { ...range, keysOnly: true } : range)).length;
 }
 
 test('any changed bit of a stored value is found by get, getMany and iterators, and keys alone can still be read', async () => {
@@ -35,9 +35,9 @@ test('any changed bit of a stored value is found by get, getMany and iterators, 
       const changed = Buffer.from(stored);
       changed[at]! ^= 1 << (at % 8);
       await raw.write([{ kind: 'put', key: key(name), value: changed }], synced);
-      await assert.rejects(engine.get(key(name)), isDamage);
-      await assert.rejects(engine.getMany([key('c'), key(name)]), isDamage);
-      await assert.rejects(all(engine, false), isDamage);
+      await assert.rejects(engine.get(key(name)), isCorruption);
+      await assert.rejects(engine.getMany([key('c'), key(name)]), isCorruption);
+      await assert.rejects(all(engine, false), isCorruption);
       assert.equal(await all(engine, true), 3);
       assert.equal((await engine.get(key('c')))?.toString(), 'third', 'other rows are not concerned');
     }
@@ -56,20 +56,20 @@ test('a row under the key of another, cut short or emptied is found', async () =
     Buffer.alloc(stored.length),
   ]) {
     await raw.write([{ kind: 'put', key: key('a'), value }], synced);
-    await assert.rejects(engine.get(key('a')), isDamage);
+    await assert.rejects(engine.get(key('a')), isCorruption);
   }
   await raw.write([{ kind: 'put', key: key('d'), value: stored }], synced);
-  await assert.rejects(engine.get(key('d')), isDamage);
+  await assert.rejects(engine.get(key('d')), isCorruption);
 });
 
 test('rows of a newer version are refused, and rows without a version, which older ones wrote', async () => {
   const { raw } = await withRows();
-  await (await sealEngine(raw)).write([], synced);
+  await (await openChecksumEngine(raw)).write([], synced);
   const version = Buffer.from([0, 0, 0, 0, 0xff, 0, 0, 0, 0]);
-  const engine = await sealEngine(raw);
+  const engine = await openChecksumEngine(raw);
   await engine.write([{ kind: 'put', key: version, value: Buffer.from([0, 0, 0, 9]) }], synced);
-  await assert.rejects(sealEngine(raw), /format 9, this program reads 2 and 3: a newer version/);
+  await assert.rejects(openChecksumEngine(raw), /format 9, this program reads 2 and 3: a newer version/);
   const old = new MemoryEngine();
   await old.write([put('a', 'unsealed')], synced);
-  await assert.rejects(sealEngine(old), /format 1, this program reads 2 and 3: an older version/);
+  await assert.rejects(openChecksumEngine(old), /format 1, this program reads 2 and 3: an older version/);
 });

@@ -13,10 +13,10 @@ test('synced bytes and synced names survive every crash', async () => {
       const file = await files.create('log/a');
       await file.append([Buffer.from('durable')]);
       await file.sync();
-      await files.syncFolder('log');
+      await files.syncDirectory('log');
       await file.append([Buffer.alloc(2000, 7)]);
       files.crash(seededRandom(seed), mode);
-      const left = await files.incarnation().readWhole('log/a');
+      const left = await files.incarnation().readFile('log/a');
       assert.equal(left?.subarray(0, 7).toString(), 'durable');
       if (mode === 'drop') assert.equal(left?.length, 7);
     }
@@ -35,7 +35,7 @@ test('an unsynced name may vanish with all its synced bytes', async () => {
 test('an unsynced removal is undone', async () => {
   const files = new SimFiles();
   await (await files.create('log/a')).close();
-  await files.syncFolder('log');
+  await files.syncDirectory('log');
   await files.remove('log/a');
   files.crash(seededRandom(1), 'drop');
   assert.deepEqual(await files.incarnation().list('log'), ['a']);
@@ -47,10 +47,10 @@ test('torn tails come in all lengths, garbled and with zeros', async () => {
   for (let seed = 0; seed < 100; seed++) {
     const files = new SimFiles();
     const file = await files.create('a');
-    await files.syncFolder('.');
+    await files.syncDirectory('.');
     await file.append([Buffer.alloc(1000, 7)]);
     files.crash(seededRandom(seed), 'torn');
-    const left = (await files.incarnation().readWhole('a'))!;
+    const left = (await files.incarnation().readFile('a'))!;
     lengths.add(left.length);
     if (left.some((byte) => byte !== 7 && byte !== 0)) garbled += 1;
   }
@@ -62,16 +62,16 @@ test('whole files are old or new after a crash at any effect, never mixed or mis
   for (let crashAt = 1; crashAt <= 4; crashAt++) {
     for (let seed = 0; seed < 10; seed++) {
       const first = new SimFiles();
-      await first.writeWhole('topology', Buffer.from('old'));
+      await first.writeFileAtomic('topology', Buffer.from('old'));
       let effects = 0;
       const files = first.incarnation((_label, run) => {
         if (++effects === crashAt) files.crash(seededRandom(seed), 'torn');
         else queueMicrotask(run);
       });
-      void files.writeWhole('topology', Buffer.from('new'));
+      void files.writeFileAtomic('topology', Buffer.from('new'));
       await new Promise((resolve) => setImmediate(resolve));
       const left = (
-        await files.incarnation((_label, run) => queueMicrotask(run)).readWhole('topology')
+        await files.incarnation((_label, run) => queueMicrotask(run)).readFile('topology')
       )?.toString();
       assert.ok(left === 'old' || left === 'new', left);
     }

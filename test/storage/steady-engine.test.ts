@@ -5,8 +5,8 @@ import { silentLog } from '../../src/runtime/env.js';
 import { DiskFull } from '../../src/storage/disk-full.js';
 import type { Engine, EngineBatch, EngineWrite } from '../../src/storage/engine/engine.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
-import { EngineReopened, openSteadyEngine } from '../../src/storage/engine/reopening-engine.js';
-import { nextRows } from '../../src/storage/engine/rows.js';
+import { EngineReopened, openReopeningEngine } from '../../src/storage/engine/reopening-engine.js';
+import { readNextRows } from '../../src/storage/engine/rows.js';
 
 const ROOM_BYTES = 100;
 
@@ -77,11 +77,11 @@ function steady(database: Database): Promise<Engine> {
     const timer = setImmediate(run);
     return { cancel: () => clearImmediate(timer) };
   };
-  return openSteadyEngine({
+  return openReopeningEngine({
     env: { after, log: silentLog },
     open: database.open,
     freeBytes: async () => database.freeBytes,
-    roomBytes: ROOM_BYTES,
+    reopenFreeBytesMin: ROOM_BYTES,
   });
 }
 
@@ -165,7 +165,7 @@ test('an iterator from before sees nothing else: it ends, and a new one sees all
   await assert.rejects(before.next(1), EngineReopened);
   await before.close();
   const after = engine.iterate(range);
-  assert.equal((await nextRows(after, 10, (key) => key)).length, 3);
+  assert.equal((await readNextRows(after, 10, (key) => key)).length, 3);
   await after.close();
 });
 

@@ -17,7 +17,7 @@ const PURGE_US = 2_100_000;
 const MANY = 140;
 const LONG = 'x'.repeat(130);
 
-export const STORAGE_STORY: Story = {
+export const STORAGE_SCENARIO: Story = {
   scenario: {
     ...QUIET_WORLD,
     slots: 1,
@@ -109,7 +109,7 @@ function ask(
 }
 
 async function checkpoint(world: World): Promise<void> {
-  for (const { node } of world.machines) void node?.checkpointer.round();
+  for (const { node } of world.machines) void node?.checkpointer.runRound();
   await pass(world, CHECKPOINT_US);
 }
 

@@ -5,7 +5,7 @@
  * before anybody has heard of it. A listener may end the process, or the world, at any of them.
  */
 import { BOUNDS_FILE } from '../../src/storage/binlog/bounds.js';
-import { BINLOG_FOLDER } from '../../src/storage/binlog/segment.js';
+import { BINLOG_DIRECTORY } from '../../src/storage/binlog/segment.js';
 import type { Engine, EngineBatch } from '../../src/storage/engine/engine.js';
 import type { AppendFile, Files } from '../../src/storage/files.js';
 import { appendPointOf, BatchNames, type Failpoint, segmentOfPath } from './failpoints.js';
@@ -37,8 +37,8 @@ export function watchedFiles(files: Files, listen: Listener): Files {
     return segment === undefined ? file : new WatchedFile(segment, file, listen);
   };
   return {
-    makeFolder: (path) => files.makeFolder(path),
-    list: (folder) => files.list(folder),
+    createDirectory: (path) => files.createDirectory(path),
+    list: (directory) => files.list(directory),
     create: async (path) => {
       const isSegment = segmentOfPath(path) !== undefined;
       const file = await told(listen, isSegment ? 'segment create' : undefined, () => files.create(path));
@@ -47,17 +47,17 @@ export function watchedFiles(files: Files, listen: Listener): Files {
     },
     open: async (path) => wrap(path, await files.open(path)),
     read: (path, offset, length) => files.read(path, offset, length),
-    readWhole: (path) => files.readWhole(path),
-    writeWhole: (path, bytes) =>
-      told(listen, path === BOUNDS_FILE ? 'bounds' : undefined, () => files.writeWhole(path, bytes)),
+    readFile: (path) => files.readFile(path),
+    writeFileAtomic: (path, bytes) =>
+      told(listen, path === BOUNDS_FILE ? 'bounds' : undefined, () => files.writeFileAtomic(path, bytes)),
     remove: async (path) => {
       const isSegment = segmentOfPath(path) !== undefined;
       await told(listen, isSegment ? 'segment remove' : undefined, () => files.remove(path));
       if (isSegment) changed.push('segment removal sync');
     },
-    syncFolder: (folder) => {
-      const point = folder === BINLOG_FOLDER ? changed.shift() : undefined;
-      return told(listen, point, () => files.syncFolder(folder));
+    syncDirectory: (directory) => {
+      const point = directory === BINLOG_DIRECTORY ? changed.shift() : undefined;
+      return told(listen, point, () => files.syncDirectory(directory));
     },
     freeBytes: () => files.freeBytes(),
   };

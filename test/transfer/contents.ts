@@ -1,8 +1,8 @@
 /** Data of every kind, and clients that go on changing it. */
 
 import type { Argv } from '../../src/import-export/client/command-encoding.js';
-import { ask } from '../../src/import-export/client/command-runner.js';
-import type { SteadyClient } from '../../src/import-export/client/reconnecting-client.js';
+import { sendWithRetries } from '../../src/import-export/client/command-runner.js';
+import type { ReconnectingClient } from '../../src/import-export/client/reconnecting-client.js';
 import { realEnv } from '../pm/real.js';
 
 const LIBRARY = `#!lua name=greetings
@@ -55,7 +55,7 @@ export class Writers {
   private readonly end: Promise<void>;
 
   constructor(
-    private readonly client: SteadyClient,
+    private readonly client: ReconnectingClient,
     /** Between two short rests. */
     private readonly roundsTogether = 20,
   ) {
@@ -67,13 +67,13 @@ export class Writers {
     await this.end;
     // They live long enough to be compared, if they live.
     const sessions = Array.from({ length: 5 }, (_, at): Argv => ['PEXPIRE', `session:${at}`, 3_600_000]);
-    await ask(this.client, realEnv, sessions);
+    await sendWithRetries(this.client, realEnv, sessions);
   }
 
   private async run(): Promise<void> {
     while (!this.isOver) {
       for (let one = 0; one < this.roundsTogether; one++)
-        await ask(this.client, realEnv, this.round(this.count++));
+        await sendWithRetries(this.client, realEnv, this.round(this.count++));
       await new Promise((resolve) => setTimeout(resolve, 5));
     }
   }

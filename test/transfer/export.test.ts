@@ -4,12 +4,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
-import { type Argv, bytesOf } from '../../src/import-export/client/command-encoding.js';
-import type { Asker } from '../../src/import-export/client/command-runner.js';
+import { type Argv, argToBuffer } from '../../src/import-export/client/command-encoding.js';
+import type { CommandRunner } from '../../src/import-export/client/command-runner.js';
 import { Spool } from '../../src/import-export/export/spool.js';
-import { exportedFile } from '../../src/import-export/export/table-export.js';
+import { exportRdb } from '../../src/import-export/export/table-export.js';
 import { RdbReader } from '../../src/rdb/file-reader.js';
-import type { Part } from '../../src/rdb/value.js';
+import type { ValuePart } from '../../src/rdb/value.js';
 import { ReplyDecoder } from '../../src/resp/decoder.js';
 import { encodeReply } from '../../src/resp/encoder.js';
 import { array, EMPTY_ARRAY, NULL_ARRAY, OK, type Reply, simple } from '../../src/resp/reply.js';
@@ -24,18 +24,18 @@ const COUNT = 3000;
 const long = (text: string): string => text.padEnd(400, '.');
 
 /** One slot, with transactions; the first `interrupted` of them find that somebody was faster. */
-class OneSlot implements Asker {
+class OneSlot implements CommandRunner {
   readonly connections = 1;
   readonly slot = new FakeSlot(1000);
   private queued: Reply[] | undefined;
 
   constructor(private interrupted = 0) {}
 
-  askAll(commands: readonly Argv[]): Promise<readonly Reply[]> {
-    return Promise.resolve(commands.map((argv) => plain(this.answer(argv))));
+  sendAll(commands: readonly Argv[]): Promise<readonly Reply[]> {
+    return Promise.resolve(commands.map((argv) => plain(this.reply(argv))));
   }
 
-  private answer(argv: Argv): Reply {
+  private reply(argv: Argv): Reply {
     if (argv[0] === 'FUNCTION') return EMPTY_ARRAY;
     if (argv[0] === 'WATCH') return OK;
     if (argv[0] === 'MULTI') {
@@ -47,7 +47,7 @@ class OneSlot implements Asker {
       this.queued = undefined;
       return this.interrupted-- > 0 ? NULL_ARRAY : array(replies);
     }
-    const reply = execute(this.slot, argv.map(bytesOf));
+    const reply = execute(this.slot, argv.map(argToBuffer));
     this.queued?.push(reply);
     return this.queued === undefined ? reply : simple('QUEUED');
   }
@@ -62,12 +62,12 @@ function plain(reply: Reply): Reply {
   return decoder.next()!;
 }
 
-async function exported(asker: Asker): Promise<ReadonlyMap<string, readonly Part[]>> {
+async function exported(runner: CommandRunner): Promise<ReadonlyMap<string, readonly ValuePart[]>> {
   const spool = new Spool(join(tmpdir(), `talus-export-test-${process.pid}`));
   const reader = new RdbReader();
-  const values = new Map<string, Part[]>();
-  let parts: Part[] = [];
-  for await (const bytes of exportedFile({ asker, env: realEnv, spool })) {
+  const values = new Map<string, ValuePart[]>();
+  let parts: ValuePart[] = [];
+  for await (const bytes of exportRdb({ runner, env: realEnv, spool })) {
     reader.feed(bytes);
     for (let item = reader.next(); item !== undefined; item = reader.next()) {
       if (item.kind === 'key') {
@@ -85,7 +85,7 @@ test('large collections are exported whole, also when they change meanwhile', as
   const each = <Word>(words: (at: number) => readonly Word[]): Word[] =>
     Array.from({ length: COUNT }, (_, at) => words(at)).flat();
   const asker = new OneSlot(2);
-  await asker.askAll([
+  await asker.sendAll([
     ['RPUSH', 'list', ...each((at) => [long(`${at}`)])],
     ['SADD', 'set', ...each((at) => [long(`${at}`)])],
     ['ZADD', 'zset', ...each((at) => [at / 4, long(`${at}`)])],
@@ -94,10 +94,10 @@ test('large collections are exported whole, also when they change meanwhile', as
     ['HPEXPIREAT', 'expiring', LATER_MS, 'FIELDS', 1, long('2000')],
   ]);
   const values = await exported(asker);
-  const all = <Kind extends Part['kind']>(key: string, kind: Kind): (Part & { kind: Kind })[] =>
+  const all = <Kind extends ValuePart['kind']>(key: string, kind: Kind): (ValuePart & { kind: Kind })[] =>
     values.get(key)!.map((part) => {
       assert.equal(part.kind, kind);
-      return part as Part & { kind: Kind };
+      return part as ValuePart & { kind: Kind };
     });
   const texts = each((at) => [long(`${at}`)]);
   assert.deepEqual(
@@ -131,19 +131,19 @@ test('large collections are exported whole, also when they change meanwhile', as
 
 test('a key that can not be read ends the export, which names it: nothing is left out in silence', async () => {
   const slot = new OneSlot();
-  await slot.askAll([['SET', 'fine', '1']]);
-  const refused = array([
+  await slot.sendAll([['SET', 'fine', '1']]);
+  const rejected = array([
     { kind: 'integer', value: -1 },
     { kind: 'error', text: 'ERR too large' },
   ]);
-  const asker: Asker = {
+  const runner: CommandRunner = {
     connections: 1,
-    askAll: async (commands) =>
-      (await slot.askAll(commands)).map((reply, at) => (commands[at]![0] === 'EXEC' ? refused : reply)),
+    sendAll: async (commands) =>
+      (await slot.sendAll(commands)).map((reply, at) => (commands[at]![0] === 'EXEC' ? rejected : reply)),
   };
   const spool = new Spool(join(tmpdir(), `talus-export-refused-${process.pid}`));
   const readAll = async (): Promise<void> => {
-    for await (const _ of exportedFile({ asker, env: realEnv, spool }));
+    for await (const _ of exportRdb({ runner, env: realEnv, spool }));
   };
   await assert.rejects(readAll, /key "fine" can't be exported: ERR too large/);
 });
@@ -152,7 +152,7 @@ test('field expiries that an older version stored beyond the limit of Redis are 
   const asker = new OneSlot();
   const names = Array.from({ length: COUNT }, (_, at) => long(`f${at}`));
   asker.slot.rules = 6;
-  await asker.askAll([
+  await asker.sendAll([
     ['HSET', 'small', 'late', 1, 'soon', 2],
     ['HSET', 'large', 'late', 1, 'soon', 2, ...names.flatMap((name) => [name, name])],
     ...['small', 'large'].flatMap((key): Argv[] => [

@@ -1,7 +1,7 @@
 /** Nodes are killed while an import applies changes that must not be lost, doubled or out of place. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ask } from '../../src/import-export/client/command-runner.js';
+import { sendWithRetries } from '../../src/import-export/client/command-runner.js';
 import { SEVERAL_SLOTS, TalusCluster } from '../cluster/talus-cluster.js';
 import { RealRedis } from '../conformance/real-redis.js';
 import { eventually, realEnv } from '../pm/real.js';
@@ -18,7 +18,7 @@ test('a copy is exact though its target loses nodes', async (context) => {
   context.after(() => source.stop());
   const client = await clientOf(source.port);
   context.after(() => client.close());
-  await ask(client, realEnv, everyKind(60, 1000));
+  await sendWithRetries(client, realEnv, everyKind(60, 1000));
   const from = `redis://127.0.0.1:${source.port}`;
   const copy = runTalus('import', from, '--to', `127.0.0.1:${talus.respPort(1)}`);
   await eventually('the copy follows', () => /behind by/.test(copy.stderr()));

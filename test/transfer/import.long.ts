@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { ask } from '../../src/import-export/client/command-runner.js';
+import { sendWithRetries } from '../../src/import-export/client/command-runner.js';
 import { RealRedis } from '../conformance/real-redis.js';
-import { realEnv, temporaryFolder } from '../pm/real.js';
+import { realEnv, temporaryDirectory } from '../pm/real.js';
 import { everyKind, Writers } from './contents.js';
 import { assertSame, clientOf, runTalus, startTalus } from './servers.js';
 
@@ -22,7 +22,7 @@ test('a million keys under writes', async (context) => {
   context.after(() => client.close());
   const commands = everyKind(SMALL_ROUNDS, ELEMENTS);
   for (let at = 0; at < commands.length; at += BATCH)
-    await ask(client, realEnv, commands.slice(at, at + BATCH));
+    await sendWithRetries(client, realEnv, commands.slice(at, at + BATCH));
   const writers = new Writers(client, 1);
   const to = `127.0.0.1:${talus.port}`;
   const copy = runTalus('import', `redis://127.0.0.1:${source.port}`, '--to', to);
@@ -37,10 +37,10 @@ test('a million keys under writes', async (context) => {
   const { code, stderr } = await copy.end;
   assert.equal(code, 0, stderr);
   assert.ok((await assertSame([source.port, '0'], [talus.port, '0'])) > 1_000_000);
-  const folder = await temporaryFolder(context);
-  const exported = await runTalus('export', '--rdb', join(folder, 'out.rdb'), '--from', to).end;
+  const directory = await temporaryDirectory(context);
+  const exported = await runTalus('export', '--rdb', join(directory, 'out.rdb'), '--from', to).end;
   assert.equal(exported.code, 0, exported.stderr);
-  const options = ['--enable-debug-command', 'yes', '--dir', folder, '--dbfilename', 'out.rdb'];
+  const options = ['--enable-debug-command', 'yes', '--dir', directory, '--dbfilename', 'out.rdb'];
   const second = await RealRedis.start(options);
   context.after(() => second.stop());
   await assertSame([source.port, '0'], [second.port, '0']);

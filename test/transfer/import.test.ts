@@ -7,13 +7,13 @@ import { after, before, test } from 'node:test';
 import { promisify } from 'node:util';
 import { freePorts } from '../../jepsen-style/ports.js';
 import type { Argv } from '../../src/import-export/client/command-encoding.js';
-import { ask } from '../../src/import-export/client/command-runner.js';
-import type { SteadyClient } from '../../src/import-export/client/reconnecting-client.js';
-import { itemsOf, numberOf, textOf } from '../../src/import-export/client/reply-accessors.js';
+import { sendWithRetries } from '../../src/import-export/client/command-runner.js';
+import type { ReconnectingClient } from '../../src/import-export/client/reconnecting-client.js';
+import { replyItems, replyNumber, replyText } from '../../src/import-export/client/reply-accessors.js';
 import type { TalusCluster } from '../cluster/talus-cluster.js';
 import { RealRedis } from '../conformance/real-redis.js';
 import { requireDebian } from '../conformance/require-debian.js';
-import { eventually, realEnv, temporaryFolder } from '../pm/real.js';
+import { eventually, realEnv, temporaryDirectory } from '../pm/real.js';
 import { everyKind, Writers } from './contents.js';
 import { assertSame, clientOf, Road, runTalus, startTalus } from './servers.js';
 
@@ -30,8 +30,8 @@ const DEBUG = [
 
 let talus: TalusCluster;
 let source: RealRedis;
-let client: SteadyClient;
-let mine: SteadyClient;
+let client: ReconnectingClient;
+let mine: ReconnectingClient;
 let to: string;
 
 before(async () => {
@@ -47,7 +47,7 @@ after(async () => {
   await Promise.all([talus?.stop(), source?.stop()]);
 });
 
-const tell = (...commands: readonly Argv[]) => ask(client, realEnv, commands);
+const tell = (...commands: readonly Argv[]) => sendWithRetries(client, realEnv, commands);
 
 test('a copy follows its source through a broken link, and ends when clients have left', async () => {
   await tell(...everyKind(200, 3000));
@@ -68,10 +68,10 @@ test('a copy follows its source through a broken link, and ends when clients hav
 });
 
 test('what is exported is loaded by a Redis', async (context) => {
-  const folder = await temporaryFolder(context);
-  const written = await runTalus('export', '--rdb', join(folder, 'out.rdb'), '--from', to).end;
+  const directory = await temporaryDirectory(context);
+  const written = await runTalus('export', '--rdb', join(directory, 'out.rdb'), '--from', to).end;
   assert.equal(written.code, 0, written.stderr);
-  const second = await RealRedis.start([...DEBUG, '--dir', folder, '--dbfilename', 'out.rdb']);
+  const second = await RealRedis.start([...DEBUG, '--dir', directory, '--dbfilename', 'out.rdb']);
   context.after(() => second.stop());
   await assertSame([source.port, '0'], [second.port, '0']);
   const called = await second.send(['FCALL', 'greet', '0'].map((word) => Buffer.from(word)));
@@ -80,25 +80,25 @@ test('what is exported is loaded by a Redis', async (context) => {
 
 test('redis-cli --rdb gets a file, which comes in again as another database', async (context) => {
   const fields = Array.from({ length: 3000 }, (_, at) => [`field ${at}`.padEnd(400), at]).flat();
-  const [, , expired] = await ask(mine, realEnv, [
+  const [, , expired] = await sendWithRetries(mine, realEnv, [
     ['HSET', 'expiring', ...fields],
     ['HPEXPIREAT', 'expiring', LATER_MS, 'FIELDS', 1, fields[2000]!],
     ['HPEXPIRETIME', 'expiring', 'FIELDS', 2, fields[2000]!, fields[0]!],
   ]);
-  const file = join(await temporaryFolder(context), 'cli.rdb');
+  const file = join(await temporaryDirectory(context), 'cli.rdb');
   const program = requireDebian('redis-tools');
   const port = String(talus.port);
   await promisify(execFile)(program, ['-p', port, '--rdb', file]);
   const loaded = await runTalus('import', file, '--to', to, '--table', '1').end;
   assert.equal(loaded.code, 0, loaded.stderr);
   await assertSame([talus.port, '0'], [talus.port, '1']);
-  const [, again] = await ask(mine, realEnv, [
+  const [, again] = await sendWithRetries(mine, realEnv, [
     ['SELECT', 1],
     ['HPEXPIRETIME', 'expiring', 'FIELDS', 2, fields[2000]!, fields[0]!],
   ]);
   assert.deepEqual(again, expired);
-  assert.deepEqual(itemsOf(again).map(numberOf), [LATER_MS, -1]);
-  await ask(mine, realEnv, [
+  assert.deepEqual(replyItems(again).map(replyNumber), [LATER_MS, -1]);
+  await sendWithRetries(mine, realEnv, [
     ['SELECT', 0],
     ['UNLINK', 'expiring'],
   ]);
@@ -115,20 +115,20 @@ test('a Redis Cluster comes with all its masters', async (context) => {
       context.after(() => redis.stop());
       const one = await clientOf(redis.port);
       context.after(() => one.close());
-      await ask(one, realEnv, [['CLUSTER', 'ADDSLOTSRANGE', first, first + 8191]]);
+      await sendWithRetries(one, realEnv, [['CLUSTER', 'ADDSLOTSRANGE', first, first + 8191]]);
       return { bus, port: redis.port, client: one };
     }),
   );
   const [one, other] = masters as [(typeof masters)[0], (typeof masters)[0]];
-  await ask(one.client, realEnv, [['CLUSTER', 'MEET', '127.0.0.1', other.port, other.bus]]);
+  await sendWithRetries(one.client, realEnv, [['CLUSTER', 'MEET', '127.0.0.1', other.port, other.bus]]);
   await eventually('both serve all slots', async () => {
-    const infos = await Promise.all(masters.map((master) => master.client.askAll([['CLUSTER', 'INFO']])));
-    return infos.every(([info]) => /cluster_state:ok[\s\S]*slots_ok:16384/.test(textOf(info) ?? ''));
+    const infos = await Promise.all(masters.map((master) => master.client.sendAll([['CLUSTER', 'INFO']])));
+    return infos.every(([info]) => /cluster_state:ok[\s\S]*slots_ok:16384/.test(replyText(info) ?? ''));
   });
   let copied = 0;
   for (let at = 0; at < 200; at++) {
     const set: Argv = ['SET', `key:${at}`, at];
-    const replies = await Promise.all(masters.map((master) => master.client.askAll([set])));
+    const replies = await Promise.all(masters.map((master) => master.client.sendAll([set])));
     copied += replies.filter(([reply]) => reply?.kind === 'simple').length;
   }
   assert.equal(copied, 200);
@@ -136,21 +136,25 @@ test('a Redis Cluster comes with all its masters', async (context) => {
   const copy = await runTalus('import', `redis://127.0.0.1:${one.port}`, '--cluster', '--cut-over', ...into)
     .end;
   assert.equal(copy.code, 0, copy.stderr);
-  const [, size, value] = await ask(mine, realEnv, [['SELECT', 3], ['DBSIZE'], ['GET', 'key:199']]);
-  assert.deepEqual([numberOf(size), textOf(value)], [200, '199']);
+  const [, size, value] = await sendWithRetries(mine, realEnv, [
+    ['SELECT', 3],
+    ['DBSIZE'],
+    ['GET', 'key:199'],
+  ]);
+  assert.deepEqual([replyNumber(size), replyText(value)], [200, '199']);
 });
 
 test('what can not be copied is told in one sentence, and changes nothing', async (context) => {
-  const file = join(await temporaryFolder(context), 'out.rdb');
+  const file = join(await temporaryDirectory(context), 'out.rdb');
   assert.equal((await runTalus('export', '--rdb', file, '--from', to).end).code, 0);
-  const damaged = await readFile(file);
-  damaged[damaged.length - 20]! ^= 1;
-  await writeFile(`${file}.damaged`, damaged);
+  const corrupt = await readFile(file);
+  corrupt[corrupt.length - 20]! ^= 1;
+  await writeFile(`${file}.damaged`, corrupt);
   await writeFile(
     `${file}.longer`,
     Buffer.concat([await readFile(file), Buffer.from('*1\r\n$4\r\nPING\r\n')]),
   );
-  await writeFile(`${file}.short`, damaged.subarray(0, damaged.length / 2));
+  await writeFile(`${file}.short`, corrupt.subarray(0, corrupt.length / 2));
   const into = ['--to', to, '--table', '2'];
   const cases: readonly (readonly [args: readonly string[], message: RegExp])[] = [
     [[file, '--to', to], /table 0 has \d+ keys already: empty it, or add to them with --merge/],

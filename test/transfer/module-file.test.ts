@@ -9,12 +9,12 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { murmur32, murmur64 } from '../../src/commands/util/murmur.js';
-import { ask } from '../../src/import-export/client/command-runner.js';
-import { numberOf, textOf } from '../../src/import-export/client/reply-accessors.js';
+import { sendWithRetries } from '../../src/import-export/client/command-runner.js';
+import { replyNumber, replyText } from '../../src/import-export/client/reply-accessors.js';
 import { Crc64 } from '../../src/rdb/crc64.js';
 import type { Reply } from '../../src/resp/reply.js';
 import { MODULE_KINDS, type ModuleKind } from '../../src/util/module-kinds.js';
-import { realEnv, temporaryFolder } from '../pm/real.js';
+import { realEnv, temporaryDirectory } from '../pm/real.js';
 import { clientOf, runTalus, startTalus } from './servers.js';
 
 const OPCODE = { moduleValue: 7, expiry: 0xfc, database: 0xfe, end: 0xff } as const;
@@ -122,32 +122,32 @@ interface Value {
   readonly version: number;
   readonly fields: readonly Buffer[];
   /** Commands without their key, and their answers. */
-  readonly answers: Readonly<Record<string, string>>;
+  readonly replies: Readonly<Record<string, string>>;
 }
 
 const VALUES: Readonly<Record<ModuleKind, Value>> = {
   'ReJSON-RL': {
     version: 3,
     fields: [string(Buffer.from(DOCUMENT))],
-    answers: { 'json.get': DOCUMENT, 'json.get $.rows[299].half': '[299.5]' },
+    replies: { 'json.get': DOCUMENT, 'json.get $.rows[299].half': '[299.5]' },
   },
   'MBbloom--': {
     version: 4,
     // Elements, filters, options, growth.
     fields: [...unsigned(1, 2, 5, 2), ...bloomLink(5000, 0.005, true), ...bloomLink(10_000, 0.0025, false)],
-    answers: { 'bf.mexists lamp wick': '1 0', 'bf.card': '1', 'bf.info capacity': '15000' },
+    replies: { 'bf.mexists lamp wick': '1 0', 'bf.card': '1', 'bf.info capacity': '15000' },
   },
   MBbloomCF: {
     version: 4,
     // Filters, buckets, elements, deletions, bucket size, moves, growth; then each filter's buckets.
     fields: [...unsigned(1, 4096, 1, 0, 2, 20, 1, 4096), string(cuckooBuckets)],
-    answers: { 'cf.mexists lamp wick': '1 0', 'cf.count lamp': '1' },
+    replies: { 'cf.mexists lamp wick': '1 0', 'cf.count lamp': '1' },
   },
   'CMSk-TYPE': {
     version: 0,
     // Width, depth, count.
     fields: [...unsigned(2000, 2, 7), string(counters)],
-    answers: { 'cms.query lamp wick': '7 0', 'cms.info': 'width 2000 depth 2 count 7' },
+    replies: { 'cms.query lamp wick': '7 0', 'cms.info': 'width 2000 depth 2 count 7' },
   },
   'TopK-TYPE': {
     version: 0,
@@ -157,23 +157,25 @@ const VALUES: Readonly<Record<ModuleKind, Value>> = {
       ...doubles(0.9),
       ...[topCells, topHeap, Buffer.of(0), Buffer.from('lamp\0')].map(string),
     ],
-    answers: { 'topk.list withcount': 'lamp 3', 'topk.count lamp': '3', 'topk.query lamp wick': '1 0' },
+    replies: { 'topk.list withcount': 'lamp 3', 'topk.count lamp': '3', 'topk.query lamp wick': '1 0' },
   },
   'TDIS-TYPE': {
     version: 0,
     // Compression, least, most; capacity, merged and unmerged centroids, merges; both weights; means; weights. Redis writes signed numbers as unsigned.
     fields: [...doubles(100, 1.5, 9), ...unsigned(610, 3, 0, 1), ...doubles(3, 0, 1.5, 4, 9, 1, 1, 1)],
-    answers: { 'tdigest.min': '1.5', 'tdigest.byrank 0 1 2': '1.5 4 9' },
+    replies: { 'tdigest.min': '1.5', 'tdigest.byrank 0 1 2': '1.5 4 9' },
   },
 };
 
 function plain(reply: Reply): string {
-  return reply.kind === 'array' ? reply.items.map(plain).join(' ') : String(textOf(reply) ?? numberOf(reply));
+  return reply.kind === 'array'
+    ? reply.items.map(plain).join(' ')
+    : String(replyText(reply) ?? replyNumber(reply));
 }
 
 test("a file with each type of Redis' modules is imported, exported and equal", async (context) => {
-  const folder = await temporaryFolder(context);
-  const [made, exported] = [join(folder, 'made.rdb'), join(folder, 'exported.rdb')];
+  const directory = await temporaryDirectory(context);
+  const [made, exported] = [join(directory, 'made.rdb'), join(directory, 'exported.rdb')];
   const body = Buffer.concat([
     Buffer.from('REDIS0012'),
     Buffer.of(OPCODE.database, 0),
@@ -191,15 +193,15 @@ test("a file with each type of Redis' modules is imported, exported and equal", 
   const imported = await runTalus('import', made, '--to', address).end;
   assert.equal(imported.code, 0, imported.stderr);
   for (const kind of MODULE_KINDS) {
-    for (const [line, answer] of Object.entries({
+    for (const [line, reply] of Object.entries({
       type: kind,
       pexpiretime: `${LATER_MS}`,
-      ...VALUES[kind].answers,
+      ...VALUES[kind].replies,
     })) {
       const [name, ...words] = line.split(' ');
       assert.equal(
-        plain((await ask(client, realEnv, [[name!, kind, ...words]]))[0]!),
-        answer,
+        plain((await sendWithRetries(client, realEnv, [[name!, kind, ...words]]))[0]!),
+        reply,
         `${kind}: ${line}`,
       );
     }

@@ -3,7 +3,13 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FileCheck } from '../../src/import-export/import/file-check.js';
 import { type RdbItem, RdbReader } from '../../src/rdb/file-reader.js';
-import { databaseItem, fileHead, keyItem, libraryItem, sealedFile } from '../../src/rdb/file-writer.js';
+import {
+  encodeFileHeader,
+  encodeKey,
+  encodeLibrary,
+  encodeSelectDatabase,
+  withRdbTrailer,
+} from '../../src/rdb/file-writer.js';
 import { writeLength, writeString } from '../../src/rdb/strings.js';
 import { writeValue } from '../../src/rdb/write-value.js';
 import { ByteWriter } from '../../src/util/bytes.js';
@@ -35,16 +41,16 @@ function read(file: Buffer, chunkBytes: number): string[] {
 
 async function fileOf(...items: readonly Buffer[]): Promise<Buffer> {
   async function* all(): AsyncGenerator<Buffer> {
-    yield fileHead({ 'redis-ver': '7.2.0' });
+    yield encodeFileHeader({ 'redis-ver': '7.2.0' });
     yield* items;
   }
   const chunks: Buffer[] = [];
-  for await (const chunk of sealedFile(all())) chunks.push(chunk);
+  for await (const chunk of withRdbTrailer(all())) chunks.push(chunk);
   return Buffer.concat(chunks);
 }
 
 function key(name: string, value: Buffer, expireAtMs?: number): Buffer {
-  return Buffer.concat(keyItem(Buffer.from(name), expireAtMs, value));
+  return Buffer.concat(encodeKey(Buffer.from(name), expireAtMs, value));
 }
 
 const set = Buffer.concat([...writeValue({ kind: 'set', count: 3, elements: buffers('a', 'b', 'c') })]);
@@ -53,12 +59,12 @@ const text = Buffer.concat([...writeValue({ kind: 'string', bytes: Buffer.alloc(
 test('a file is read alike however its bytes are cut', async () => {
   const stream = writeValue({
     kind: 'stream',
-    entries: [{ id: 5n << 64n, words: buffers('field', 'value') }],
-    rest: { count: 1, lastId: 5n << 64n, counters: undefined, groups: [] },
+    entries: [{ id: 5n << 64n, fieldsAndValues: buffers('field', 'value') }],
+    metadata: { count: 1, lastId: 5n << 64n, counters: undefined, groups: [] },
   });
   const file = await fileOf(
-    libraryItem(Buffer.from('#!lua name=one')),
-    databaseItem(3),
+    encodeLibrary(Buffer.from('#!lua name=one')),
+    encodeSelectDatabase(3),
     key('expires', text, 1234567890123),
     key('members', set),
     key('entries', Buffer.concat([...stream])),
@@ -101,10 +107,10 @@ test("fields' expiries of release candidates of Redis 7.4", async () => {
 });
 
 test('one flipped bit is found at the end at the latest', async () => {
-  const file = await fileOf(databaseItem(0), key('k', text));
-  const damaged = Buffer.from(file);
-  damaged[file.length - 100]! ^= 1;
-  assert.throws(() => read(damaged, 100), /its checksum is wrong/);
+  const file = await fileOf(encodeSelectDatabase(0), key('k', text));
+  const corrupt = Buffer.from(file);
+  corrupt[file.length - 100]! ^= 1;
+  assert.throws(() => read(corrupt, 100), /its checksum is wrong/);
   assert.throws(() => read(Buffer.from('no RDB at all, but long enough'), 100), /does not begin as an RDB/);
   assert.doesNotMatch(read(file.subarray(0, -20), 100).join(), /"end"/);
 });
@@ -114,28 +120,28 @@ test('all that would stop the copy of a file is found before it begins, with key
     new FileCheck({
       tableOf: (number) => (number === 0 ? 'shop' : undefined),
       skipsModules,
-      wordBytesMax: 999,
+      argBytesMax: 999,
     });
   const file = await fileOf(
-    databaseItem(0),
+    encodeSelectDatabase(0),
     key('json', MODULE_VALUE),
     key('array', ARRAY_VALUE),
     key('long', text),
     key('members', set),
-    databaseItem(1),
+    encodeSelectDatabase(1),
     key('elsewhere', MODULE_VALUE),
   );
   const taken = (into: FileCheck): FileCheck => {
     const reader = new RdbReader();
     reader.feed(file);
-    for (let item = reader.next(); item !== undefined; item = reader.next()) into.take(item);
+    for (let item = reader.next(); item !== undefined; item = reader.next()) into.checkItem(item);
     return into;
   };
   const strict = taken(check(false));
   assert.deepEqual([strict.keys, ...strict.tables], [2, 'shop']);
   assert.throws(
-    () => strict.end('dump.rdb'),
+    () => strict.throwIfFailed('dump.rdb'),
     /nothing was written: key "json" is of the module \w+, .*; key "array" is an array, .*; key "long" has more than 999 bytes in one word$/,
   );
-  assert.throws(() => taken(check(true)).end('dump.rdb'), /nothing was written: key "long" has/);
+  assert.throws(() => taken(check(true)).throwIfFailed('dump.rdb'), /nothing was written: key "long" has/);
 });

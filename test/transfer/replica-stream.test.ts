@@ -3,29 +3,29 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { encodeCommands } from '../../src/import-export/client/command-encoding.js';
 import { withAbsoluteExpiry } from '../../src/import-export/source/absolute-expiries.js';
-import { type Effect, SourceCommands } from '../../src/import-export/source/command-translator.js';
-import { Lag } from '../../src/import-export/source/replication-lag.js';
-import { ReplicaStream } from '../../src/import-export/source/replication-parser.js';
-import { withHeldExpiry } from '../../src/import-export/target/deferred-expiries.js';
-import { openPayload, sealPayload } from '../../src/rdb/dump-payload.js';
-import { databaseItem, fileHead, sealedFile } from '../../src/rdb/file-writer.js';
-import { fieldsThatExpire } from '../../src/rdb/read-value.js';
+import { CommandTranslator, type ImportAction } from '../../src/import-export/source/command-translator.js';
+import { ReplicationLag } from '../../src/import-export/source/replication-lag.js';
+import { ReplicationParser } from '../../src/import-export/source/replication-parser.js';
+import { withDeferredExpiry } from '../../src/import-export/target/deferred-expiries.js';
+import { decodeDumpPayload, encodeDumpPayload } from '../../src/rdb/dump-payload.js';
+import { encodeFileHeader, encodeSelectDatabase, withRdbTrailer } from '../../src/rdb/file-writer.js';
+import { readExpiringHashFields } from '../../src/rdb/read-value.js';
 import { writeValue } from '../../src/rdb/write-value.js';
 
 const MARK = 'f'.repeat(40);
 
 async function smallFile(): Promise<Buffer> {
   async function* items(): AsyncGenerator<Buffer> {
-    yield fileHead({});
-    yield databaseItem(0);
+    yield encodeFileHeader({});
+    yield encodeSelectDatabase(0);
   }
   const chunks: Buffer[] = [];
-  for await (const chunk of sealedFile(items())) chunks.push(chunk);
+  for await (const chunk of withRdbTrailer(items())) chunks.push(chunk);
   return Buffer.concat(chunks);
 }
 
 function read(bytes: Buffer, chunkBytes: number): string[] {
-  const stream = new ReplicaStream();
+  const stream = new ReplicationParser();
   const seen: string[] = [];
   for (let at = 0; at < bytes.length; at += chunkBytes) {
     stream.feed(bytes.subarray(at, at + chunkBytes));
@@ -33,7 +33,7 @@ function read(bytes: Buffer, chunkBytes: number): string[] {
       if (item.kind === 'data') seen.push(item.item.kind);
       else if (item.kind === 'command') seen.push(`${item.argv.join(' ')} @${item.offset}`);
       else seen.push(item.text);
-      if (item.kind === 'line' && item.text.startsWith('+FULLRESYNC')) stream.expectData(100);
+      if (item.kind === 'line' && item.text.startsWith('+FULLRESYNC')) stream.expectRdb(100);
     }
   }
   return seen;
@@ -71,18 +71,18 @@ test('data that ends before its length is damaged', async () => {
   assert.throws(() => read(all, all.length), /ends before its announced length/);
 });
 
-function done(commands: SourceCommands, line: string): string[] {
-  const show = (effect: Effect): string => {
+function done(commands: CommandTranslator, line: string): string[] {
+  const show = (effect: ImportAction): string => {
     if (effect.kind === 'write') return `${effect.write.database}: ${effect.write.argv.join(' ')}`;
     if (effect.kind === 'functions') return `everywhere: ${effect.argv.join(' ')}`;
     if (effect.kind === 'flushSlots') return `flush slots ${effect.ranges.join(' ')}`;
-    return effect.kind === 'flush' ? `flush ${effect.database}` : effect.why;
+    return effect.kind === 'flush' ? `flush ${effect.database}` : effect.reason;
   };
-  return [...commands.effectsOf(line.split(' ').map((word) => Buffer.from(word)))].map(show);
+  return [...commands.translate(line.split(' ').map((word) => Buffer.from(word)))].map(show);
 }
 
 test('commands of one database become commands on one table', () => {
-  const commands = new SourceCommands((database) => (database === 2 ? 'shop' : undefined));
+  const commands = new CommandTranslator((database) => (database === 2 ? 'shop' : undefined));
   const lines = ['SET elsewhere 1', 'SELECT 2', 'MULTI', 'MSET a 1 b 2', 'DEL a b', 'EXEC', 'PUBLISH c m'];
   assert.deepEqual(
     lines.flatMap((line) => done(commands, line)),
@@ -98,7 +98,7 @@ test('commands of one database become commands on one table', () => {
 });
 
 test('COPY names its database anywhere, by a number that the table here need not have', () => {
-  const commands = new SourceCommands((database) => (database === 2 ? 'shop' : undefined));
+  const commands = new CommandTranslator((database) => (database === 2 ? 'shop' : undefined));
   done(commands, 'SELECT 2');
   assert.deepEqual(
     ['COPY a b REPLACE DB 2', 'COPY a b DB 2', 'COPY a b REPLACE', 'COPY a b'].flatMap((line) =>
@@ -109,12 +109,12 @@ test('COPY names its database anywhere, by a number that the table here need not
   assert.deepEqual(done(commands, 'COPY a b REPLACE DB 1'), []);
   done(commands, 'SELECT 1');
   assert.match(done(commands, 'COPY a b REPLACE DB 2').join(), /came into database 2/);
-  const all = new SourceCommands(String);
+  const all = new CommandTranslator(String);
   assert.deepEqual(done(all, 'COPY a b REPLACE DB 4'), ['0: COPY a b REPLACE DB 4']);
 });
 
 test('commands that only a replica may receive become commands of a client', () => {
-  const commands = new SourceCommands(() => 't');
+  const commands = new CommandTranslator(() => 't');
   const bloom = 'BF.INSERT b CAPACITY 100 ERROR 0.01 TIGHTENING 0.5 SEED items';
   const cases: readonly (readonly [line: string, ...effects: string[]])[] = [
     ['xtrim x maxlen = 0 limit 100 delref', 't: XTRIM x maxlen = 0 delref'],
@@ -145,7 +145,7 @@ test('commands that only a replica may receive become commands of a client', () 
 
 test('an expiry is found after a list of fields, and never in the data of a user', () => {
   const held = (line: string): string =>
-    withHeldExpiry(withAbsoluteExpiry(line.split(' '), () => 0)).argv.join(' ');
+    withDeferredExpiry(withAbsoluteExpiry(line.split(' '), () => 0)).argv.join(' ');
   const time = held('HPEXPIREAT h 5 FIELDS 1 f').split(' ')[2];
   assert.notEqual(time, '5');
   assert.equal(
@@ -178,9 +178,9 @@ test('times that count from now count from when the source did the command', () 
 });
 
 test('when the source did something is known to a second, and never taken for later than it was', () => {
-  const lag = new Lag();
-  lag.begin(100, 0);
-  for (let second = 1; second <= 10_000; second++) lag.look(100 + second * 10, second * 1000);
+  const lag = new ReplicationLag();
+  lag.reset(100, 0);
+  for (let second = 1; second <= 10_000; second++) lag.addSample(100 + second * 10, second * 1000);
   for (const second of [3, 1800, 9_999]) {
     const beforeMs = lag.timeBefore(100 + second * 10, 20_000_000);
     assert.ok(beforeMs < second * 1000, `${beforeMs}`);
@@ -191,7 +191,7 @@ test('when the source did something is known to a second, and never taken for la
 });
 
 test('absolute times are held, and no others', () => {
-  const far = (line: string): string[] => withHeldExpiry(line.split(' ')).argv.map(String);
+  const far = (line: string): string[] => withDeferredExpiry(line.split(' ')).argv.map(String);
   const heldMs = 2 ** 50;
   assert.deepEqual(far('PEXPIREAT k 5'), ['PEXPIREAT', 'k', String(heldMs + 5)]);
   assert.deepEqual(far('SET k pxat KEEPTTL'), ['SET', 'k', 'pxat', 'KEEPTTL']);
@@ -203,7 +203,7 @@ test('absolute times are held, and no others', () => {
 
 test('times of fields are held like those of keys, wherever they stand', () => {
   const heldMs = 5 * 2 ** 43;
-  const far = (line: string): string[] => withHeldExpiry(line.split(' ')).argv.map(String);
+  const far = (line: string): string[] => withDeferredExpiry(line.split(' ')).argv.map(String);
   const fieldTime = (atMs: number): number => Number(far(`HPEXPIREAT h ${atMs} FIELDS 1 f`)[2]);
   assert.equal(fieldTime(2 ** 43), 2 ** 43, 'a time that is centuries away is not held');
   assert.equal(fieldTime(heldMs + 5), heldMs + 2 ** 43, 'a real time is never mistaken for a held one');
@@ -216,10 +216,10 @@ test('times of fields are held like those of keys, wherever they stand', () => {
     { key: Buffer.from('mortal'), value: Buffer.from('1'), expireAtMs: 7 },
     { key: Buffer.from('immortal'), value: Buffer.from('2') },
   ];
-  const payload = sealPayload(writeValue({ kind: 'hash', count: 2, fields, firstDeathMs: 7 }));
-  const { argv, ofFields } = withHeldExpiry(['RESTORE', 'h', 0, payload]);
+  const payload = encodeDumpPayload(writeValue({ kind: 'hash', count: 2, fields, firstExpiryMs: 7 }));
+  const { argv, ofFields } = withDeferredExpiry(['RESTORE', 'h', 0, payload]);
   assert.ok(ofFields);
-  assert.deepEqual(fieldsThatExpire(openPayload(argv[3] as Buffer)!), [
+  assert.deepEqual(readExpiringHashFields(decodeDumpPayload(argv[3] as Buffer)!), [
     { ...fields[0]!, expireAtMs: heldMs + 7 },
     fields[1],
   ]);

@@ -6,10 +6,10 @@ import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { freePorts } from '../../jepsen-style/ports.js';
 import type { Argv } from '../../src/import-export/client/command-encoding.js';
-import { ask } from '../../src/import-export/client/command-runner.js';
-import type { SteadyClient } from '../../src/import-export/client/reconnecting-client.js';
-import { itemsOf, textOf } from '../../src/import-export/client/reply-accessors.js';
-import { scan } from '../../src/import-export/client/scan-keys.js';
+import { sendWithRetries } from '../../src/import-export/client/command-runner.js';
+import type { ReconnectingClient } from '../../src/import-export/client/reconnecting-client.js';
+import { replyItems, replyText } from '../../src/import-export/client/reply-accessors.js';
+import { scanKeys } from '../../src/import-export/client/scan-keys.js';
 import type { Reply } from '../../src/resp/reply.js';
 import { hash14 } from '../../src/slot/model/hash-slot.js';
 import type { TalusCluster } from '../cluster/talus-cluster.js';
@@ -25,7 +25,7 @@ const LIBRARY = "#!lua name=lib\nredis.register_function('f', function() return 
 const NO_SYNC_DELAY = ['--repl-diskless-sync-delay', '0'];
 
 let talus: TalusCluster;
-let target: SteadyClient;
+let target: ReconnectingClient;
 
 before(async () => {
   talus = await startTalus();
@@ -60,10 +60,10 @@ function commandsOf(cases: string, server: CondaServer): readonly string[][] {
   });
 }
 
-async function runAll(source: SteadyClient, commands: readonly string[][]): Promise<void> {
+async function runAll(source: ReconnectingClient, commands: readonly string[][]): Promise<void> {
   const placeholders = new Map<string, Buffer | string>([['LIBRARY', LIBRARY]]);
   for (const command of commands) {
-    const [reply] = await source.askAll([command.map((word) => placeholders.get(word) ?? word)]);
+    const [reply] = await source.sendAll([command.map((word) => placeholders.get(word) ?? word)]);
     assert.notEqual(reply!.kind, 'error', `${command.join(' ')}: ${show(reply!)}`);
     if (reply!.kind !== 'bulk') continue;
     if (command.includes('dump')) placeholders.set('PAYLOAD', reply!.bytes);
@@ -73,26 +73,26 @@ async function runAll(source: SteadyClient, commands: readonly string[][]): Prom
 
 /** A map in RESP2. */
 function fieldsOf(reply: Reply | undefined): Map<string, Reply> {
-  const items = itemsOf(reply);
+  const items = replyItems(reply);
   return new Map(
-    items.flatMap((name, at) => (at % 2 === 0 ? [[textOf(name)!, items[at + 1]!] as const] : [])),
+    items.flatMap((name, at) => (at % 2 === 0 ? [[replyText(name)!, items[at + 1]!] as const] : [])),
   );
 }
 
 function optionsIn(documentation: Reply | undefined): readonly string[] {
   const fields = fieldsOf(documentation);
-  const token = textOf(fields.get('token'));
-  return [...(token ? [token.toLowerCase()] : []), ...itemsOf(fields.get('arguments')).flatMap(optionsIn)];
+  const token = replyText(fields.get('token'));
+  return [...(token ? [token.toLowerCase()] : []), ...replyItems(fields.get('arguments')).flatMap(optionsIn)];
 }
 
 /** The server's write commands with their options. */
-async function writeCommands(source: SteadyClient): Promise<ReadonlyMap<string, readonly string[]>> {
-  const [all] = await ask(source, realEnv, [['COMMAND']]);
-  const names = itemsOf(all)
-    .flatMap((command) => [command, ...itemsOf(itemsOf(command)[9])])
-    .filter((command) => itemsOf(itemsOf(command)[2]).some((flag) => textOf(flag) === 'write'))
-    .map((command) => textOf(itemsOf(command)[0])!);
-  const [docs] = await ask(source, realEnv, [['COMMAND', 'DOCS', ...names]]);
+async function writeCommands(source: ReconnectingClient): Promise<ReadonlyMap<string, readonly string[]>> {
+  const [all] = await sendWithRetries(source, realEnv, [['COMMAND']]);
+  const names = replyItems(all)
+    .flatMap((command) => [command, ...replyItems(replyItems(command)[9])])
+    .filter((command) => replyItems(replyItems(command)[2]).some((flag) => replyText(flag) === 'write'))
+    .map((command) => replyText(replyItems(command)[0])!);
+  const [docs] = await sendWithRetries(source, realEnv, [['COMMAND', 'DOCS', ...names]]);
   return new Map(names.map((name) => [name.toLowerCase(), optionsIn(fieldsOf(docs).get(name))]));
 }
 
@@ -111,21 +111,21 @@ function findUncovered(
 }
 
 /** Everything that a client can see of the key, except what depends on a server's clock or internal structure. */
-async function describeKey(client: SteadyClient, key: Buffer): Promise<string> {
-  const call = async (...argv: Argv): Promise<Reply> => (await client.askAll([argv]))[0]!;
-  const type = textOf(await call('TYPE', key));
+async function describeKey(client: ReconnectingClient, key: Buffer): Promise<string> {
+  const call = async (...argv: Argv): Promise<Reply> => (await client.sendAll([argv]))[0]!;
+  const type = replyText(await call('TYPE', key));
   const parts = [type, show(await call('PEXPIRETIME', key))];
   if (type === 'stream')
     parts.push(show(await call('XRANGE', key, '-', '+')), ...(await describeGroups(client, key)));
   else if (type === 'zset') {
     // Distances may differ in their last digits.
-    const words = itemsOf(await call('ZRANGE', key, 0, -1, 'WITHSCORES')).map((word) => textOf(word)!);
+    const words = replyItems(await call('ZRANGE', key, 0, -1, 'WITHSCORES')).map((word) => replyText(word)!);
     parts.push(
       ...words.map((word, at) => (at % 2 === 1 && word.includes('.') ? Number(word).toPrecision(9) : word)),
     );
   } else if (type === 'hash') {
-    const names = itemsOf(await call('HKEYS', key))
-      .map((name) => textOf(name)!)
+    const names = replyItems(await call('HKEYS', key))
+      .map((name) => replyText(name)!)
       .sort();
     parts.push(
       ...names,
@@ -134,35 +134,35 @@ async function describeKey(client: SteadyClient, key: Buffer): Promise<string> {
     );
   } else if (type === 'string') {
     // The header of a HyperLogLog caches the last count, which PFCOUNT does not update in Talus.
-    const isSketch = textOf(await call('GETRANGE', key, 0, 3)) === 'HYLL';
+    const isSketch = replyText(await call('GETRANGE', key, 0, 3)) === 'HYLL';
     parts.push(show(await call('GETRANGE', key, isSketch ? 16 : 0, -1)));
-  } else parts.push(textOf(itemsOf(await call('DEBUG', 'DIGEST-VALUE', key))[0])!);
+  } else parts.push(replyText(replyItems(await call('DEBUG', 'DIGEST-VALUE', key))[0])!);
   return parts.join(' ');
 }
 
-async function describeGroups(client: SteadyClient, key: Buffer): Promise<readonly string[]> {
-  const [reply] = await client.askAll([['XINFO', 'STREAM', key, 'FULL', 'COUNT', 0]]);
+async function describeGroups(client: ReconnectingClient, key: Buffer): Promise<readonly string[]> {
+  const [reply] = await client.sendAll([['XINFO', 'STREAM', key, 'FULL', 'COUNT', 0]]);
   const pick = (fields: Map<string, Reply>, names: string): string[] =>
     names.split(' ').map((name) => `${name}=${show(fields.get(name)!)}`);
   const stream = fieldsOf(reply);
   return [
     ...pick(stream, 'last-generated-id max-deleted-entry-id entries-added'),
-    ...itemsOf(stream.get('groups'))
+    ...replyItems(stream.get('groups'))
       .map(fieldsOf)
       .flatMap((group) => [
         ...pick(group, 'name last-delivered-id entries-read pending'),
-        ...itemsOf(group.get('consumers')).flatMap((consumer) => pick(fieldsOf(consumer), 'name pending')),
+        ...replyItems(group.get('consumers')).flatMap((consumer) => pick(fieldsOf(consumer), 'name pending')),
       ]),
   ];
 }
 
 async function contentsOf(
-  client: SteadyClient,
+  client: ReconnectingClient,
   databases: readonly string[],
 ): Promise<Record<string, string>> {
   const contents: Record<string, string> = {};
   for (const database of databases)
-    for await (const keys of scan(client, realEnv, database))
+    for await (const keys of scanKeys(client, realEnv, database))
       for (const key of keys) contents[`${database} ${key}`] = await describeKey(client, key);
   return contents;
 }
@@ -176,7 +176,7 @@ function differences(imported: Record<string, string>, source: Record<string, st
 /** Imports the server into an empty Talus while `change` runs. */
 async function importDuring(port: number, change: () => Promise<unknown>): Promise<void> {
   for (const database of DATABASES)
-    await ask(target, realEnv, [['SELECT', database], ['FLUSHDB'], ['FUNCTION', 'FLUSH']]);
+    await sendWithRetries(target, realEnv, [['SELECT', database], ['FLUSHDB'], ['FUNCTION', 'FLUSH']]);
   const running = runTalus(
     'import',
     `redis://127.0.0.1:${port}`,
@@ -209,19 +209,19 @@ for (const server of SERVERS) {
       await runAll(source, serverWide);
       // SWAPDB restarts the import. The cases must not arrive in that snapshot.
       await eventually('the import has restarted', async () => {
-        const [, swapped] = await ask(target, realEnv, [
+        const [, swapped] = await sendWithRetries(target, realEnv, [
           ['SELECT', 3],
           ['GET', 'swapped'],
         ]);
-        return textOf(swapped) === '1';
+        return replyText(swapped) === '1';
       });
       await runAll(source, cases);
     });
-    const [stats] = await ask(source, realEnv, [['INFO', 'stats']]);
-    assert.match(textOf(stats)!, /sync_full:2\r/);
+    const [stats] = await sendWithRetries(source, realEnv, [['INFO', 'stats']]);
+    assert.match(replyText(stats)!, /sync_full:2\r/);
     const expected = await contentsOf(source, DATABASES);
     assert.deepEqual(differences(await contentsOf(target, DATABASES), expected), []);
-    assert.equal(show((await ask(target, realEnv, [['FCALL', 'f', 0]]))[0]!), ':1');
+    assert.equal(show((await sendWithRetries(target, realEnv, [['FCALL', 'f', 0]]))[0]!), ':1');
 
     await importDuring(started.port, async () => {});
     assert.deepEqual(differences(await contentsOf(target, DATABASES), expected), []);
@@ -239,12 +239,12 @@ for (const server of SERVERS) {
     if (started === undefined) return;
     const source = await clientOf(started.port);
     context.after(() => source.close());
-    await ask(source, realEnv, [['CLUSTER', 'ADDSLOTSRANGE', 0, 16383]]);
+    await sendWithRetries(source, realEnv, [['CLUSTER', 'ADDSLOTSRANGE', 0, 16383]]);
     await eventually(
       'the cluster is up',
-      async () => (await source.askAll([['SET', 'gone', 1]]))[0]!.kind !== 'error',
+      async () => (await source.sendAll([['SET', 'gone', 1]]))[0]!.kind !== 'error',
     );
-    await ask(source, realEnv, [['SET', 'kept', 1]]);
+    await sendWithRetries(source, realEnv, [['SET', 'kept', 1]]);
     const slot = hash14(Buffer.from('gone'));
     const flush: Argv[] =
       server === 'valkey-9'
@@ -253,7 +253,7 @@ for (const server of SERVERS) {
             ['CLUSTER', 'DELSLOTS', slot],
             ['TRIMSLOTS', 'RANGES', 1, slot, slot],
           ];
-    await importDuring(started.port, () => ask(source, realEnv, flush));
+    await importDuring(started.port, () => sendWithRetries(source, realEnv, flush));
     assert.deepEqual(Object.keys(await contentsOf(target, ['0'])), ['0 kept']);
   });
 }
@@ -273,14 +273,14 @@ test('a producer that retries after the import adds no duplicate, and a large st
     'f',
     Buffer.alloc(700_000),
   ];
-  const send = async (client: SteadyClient, name: string): Promise<string> =>
-    textOf((await ask(client, realEnv, [['SELECT', 0], add(name)]))[1])!;
-  await ask(source, realEnv, [
+  const send = async (client: ReconnectingClient, name: string): Promise<string> =>
+    replyText((await sendWithRetries(client, realEnv, [['SELECT', 0], add(name)]))[1])!;
+  await sendWithRetries(source, realEnv, [
     ['XGROUP', 'CREATE', 'x', 'g', 0, 'MKSTREAM'],
     ['XCFGSET', 'x', 'IDMP-DURATION', 9000],
   ]);
   const ids = [await send(source, 'first'), await send(source, 'second')];
-  await ask(source, realEnv, [
+  await sendWithRetries(source, realEnv, [
     ['XDEL', 'x', await send(source, 'deleted')],
     ['XNACK', 'x', 'g', 'FATAL', 'IDS', 1, ids[0]!, 'FORCE'],
   ]);
@@ -293,7 +293,8 @@ test('a producer that retries after the import adds no duplicate, and a large st
 });
 
 test('the import of a cluster fails if a key moves between its primaries', async (context) => {
-  const nodes: { readonly port: number; readonly busPort: number; readonly client: SteadyClient }[] = [];
+  const nodes: { readonly port: number; readonly busPort: number; readonly client: ReconnectingClient }[] =
+    [];
   for (const slots of [
     [0, 8191],
     [8192, 16383],
@@ -304,16 +305,16 @@ test('the import of a cluster fails if a key moves between its primaries', async
     if (started === undefined) return;
     const client = await clientOf(started.port);
     context.after(() => client.close());
-    await ask(client, realEnv, [['CLUSTER', 'ADDSLOTSRANGE', ...slots]]);
+    await sendWithRetries(client, realEnv, [['CLUSTER', 'ADDSLOTSRANGE', ...slots]]);
     nodes.push({ port: started.port, busPort, client });
   }
   const [from, to] = [nodes[0]!, nodes[1]!];
-  await ask(from.client, realEnv, [['CLUSTER', 'MEET', '127.0.0.1', to.port, to.busPort]]);
+  await sendWithRetries(from.client, realEnv, [['CLUSTER', 'MEET', '127.0.0.1', to.port, to.busPort]]);
   for (const { client } of nodes)
     await eventually('the cluster is up', async () =>
-      /cluster_state:ok/.test(textOf((await client.askAll([['CLUSTER', 'INFO']]))[0])!),
+      /cluster_state:ok/.test(replyText((await client.sendAll([['CLUSTER', 'INFO']]))[0])!),
     );
-  const [, fromId] = await ask(from.client, realEnv, [
+  const [, fromId] = await sendWithRetries(from.client, realEnv, [
     ['SET', 'b', 1],
     ['CLUSTER', 'MYID'],
   ]);
@@ -321,10 +322,10 @@ test('the import of a cluster fails if a key moves between its primaries', async
   const running = runTalus('import', `redis://127.0.0.1:${from.port}`, ...args);
   context.after(() => running.interrupt());
   await eventually('the import follows', () => /behind by/.test(running.stderr()));
-  await ask(to.client, realEnv, [
-    ['CLUSTER', 'SETSLOT', hash14(Buffer.from('b')), 'IMPORTING', textOf(fromId)!],
+  await sendWithRetries(to.client, realEnv, [
+    ['CLUSTER', 'SETSLOT', hash14(Buffer.from('b')), 'IMPORTING', replyText(fromId)!],
   ]);
-  await ask(from.client, realEnv, [['MIGRATE', '127.0.0.1', to.port, 'b', 0, 60_000]]);
+  await sendWithRetries(from.client, realEnv, [['MIGRATE', '127.0.0.1', to.port, 'b', 0, 60_000]]);
   const { code, stderr } = await running.end;
   assert.equal(code, 1);
   assert.match(stderr, /after its resharding has finished; a part of the data is in table 4: empty it/);

@@ -1,19 +1,20 @@
 /** Which commands wait for which others. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Destination, type Directed, roundsOf } from '../../src/import-export/target/rounds.js';
+import { type Destination, planRounds, type RoutedWrite } from '../../src/import-export/target/rounds.js';
 
 /** `3 SET a`: for writer 3; what follows the name are keys. */
-function directed(line: string): Directed {
+function directed(line: string): RoutedWrite {
   const [to, ...argv] = line.split(' ');
   const destination = /^\d+$/.test(to!) ? Number(to) : (to as Destination);
-  return { database: '0', argv, to: destination, keys: argv.slice(1).map((key) => Buffer.from(key)) };
+  return { database: '0', argv, destination, keys: argv.slice(1).map((key) => Buffer.from(key)) };
 }
 
 function rounds(...lines: readonly string[]): string[] {
-  const shown = (writes: readonly Directed[]): string => writes.map(({ argv }) => argv.join(' ')).join(', ');
-  return [...roundsOf(lines.map(directed))].map(({ single, wide, alone }) =>
-    alone === undefined ? `${shown(single)} | ${shown(wide)}` : `alone ${shown([alone])}`,
+  const shown = (writes: readonly RoutedWrite[]): string =>
+    writes.map(({ argv }) => argv.join(' ')).join(', ');
+  return [...planRounds(lines.map(directed))].map(({ singleWriter, crossWriter, barrier }) =>
+    barrier === undefined ? `${shown(singleWriter)} | ${shown(crossWriter)}` : `alone ${shown([barrier])}`,
   );
 }
 

@@ -34,7 +34,7 @@ export class ScriptedSource {
       socket.on('error', () => {});
       socket.on('data', (chunk) => {
         parser.feed(chunk);
-        for (let argv = parser.next(); argv !== undefined; argv = parser.next()) this.answer(socket, argv);
+        for (let argv = parser.next(); argv !== undefined; argv = parser.next()) this.reply(socket, argv);
       });
     });
   }
@@ -56,7 +56,7 @@ export class ScriptedSource {
     for (const socket of this.sockets) socket.destroy();
   }
 
-  private answer(socket: Socket, argv: readonly Buffer[]): void {
+  private reply(socket: Socket, argv: readonly Buffer[]): void {
     const name = String(argv[0]).toLowerCase();
     if (name === 'replconf' && String(argv[1]).toLowerCase() === 'ack') return;
     if (name === 'replconf') this.announced.push(argv.slice(1).join(' '));

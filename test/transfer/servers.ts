@@ -6,9 +6,9 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import type { Argv } from '../../src/import-export/client/command-encoding.js';
-import { ask } from '../../src/import-export/client/command-runner.js';
-import { SteadyClient } from '../../src/import-export/client/reconnecting-client.js';
-import { scan } from '../../src/import-export/client/scan-keys.js';
+import { sendWithRetries } from '../../src/import-export/client/command-runner.js';
+import { ReconnectingClient } from '../../src/import-export/client/reconnecting-client.js';
+import { scanKeys } from '../../src/import-export/client/scan-keys.js';
 import { parseAddress } from '../../src/import-export/client/server-address.js';
 import type { Reply } from '../../src/resp/reply.js';
 import { SEVERAL_SLOTS, TALUS, TalusCluster } from '../cluster/talus-cluster.js';
@@ -89,8 +89,8 @@ export class Road {
   }
 }
 
-export function clientOf(port: number): Promise<SteadyClient> {
-  return SteadyClient.open(parseAddress(`127.0.0.1:${port}`));
+export function clientOf(port: number): Promise<ReconnectingClient> {
+  return ReconnectingClient.open(parseAddress(`127.0.0.1:${port}`));
 }
 
 /** Asserts that both have the same keys with the same values and expiries; answers how many. */
@@ -100,21 +100,21 @@ export async function assertSame(
 ): Promise<number> {
   const [one, other] = await Promise.all([clientOf(onePort), clientOf(otherPort)]);
   let count = 0;
-  for await (const keys of scan(one, realEnv, oneDatabase)) {
+  for await (const keys of scanKeys(one, realEnv, oneDatabase)) {
     const questions = keys.flatMap((key): Argv[] => [
       ['DEBUG', 'DIGEST-VALUE', key],
       ['PEXPIRETIME', key],
     ]);
     const [ours, theirs] = await Promise.all([
-      ask(one, realEnv, [['SELECT', oneDatabase], ...questions]),
-      ask(other, realEnv, [['SELECT', otherDatabase], ...questions]),
+      sendWithRetries(one, realEnv, [['SELECT', oneDatabase], ...questions]),
+      sendWithRetries(other, realEnv, [['SELECT', otherDatabase], ...questions]),
     ]);
     questions.forEach((argv, at) => {
       assert.equal(text(theirs[at + 1]!), text(ours[at + 1]!), argv.join(' '));
     });
     count += keys.length;
   }
-  const [, size] = await ask(other, realEnv, [['SELECT', otherDatabase], ['DBSIZE']]);
+  const [, size] = await sendWithRetries(other, realEnv, [['SELECT', otherDatabase], ['DBSIZE']]);
   assert.equal(text(size!), String(count));
   one.close();
   other.close();

@@ -5,21 +5,26 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { freePorts } from '../../jepsen-style/ports.js';
 import type { Argv } from '../../src/import-export/client/command-encoding.js';
-import { ask } from '../../src/import-export/client/command-runner.js';
-import type { SteadyClient } from '../../src/import-export/client/reconnecting-client.js';
-import { itemsOf, numberOf, textOf } from '../../src/import-export/client/reply-accessors.js';
-import { sealPayload } from '../../src/rdb/dump-payload.js';
-import { databaseItem, fileHead, keyItem, sealedFile } from '../../src/rdb/file-writer.js';
+import { sendWithRetries } from '../../src/import-export/client/command-runner.js';
+import type { ReconnectingClient } from '../../src/import-export/client/reconnecting-client.js';
+import { replyItems, replyNumber, replyText } from '../../src/import-export/client/reply-accessors.js';
+import { encodeDumpPayload } from '../../src/rdb/dump-payload.js';
+import {
+  encodeFileHeader,
+  encodeKey,
+  encodeSelectDatabase,
+  withRdbTrailer,
+} from '../../src/rdb/file-writer.js';
 import { writeValue } from '../../src/rdb/write-value.js';
 import type { TalusCluster } from '../cluster/talus-cluster.js';
 import { RealRedis } from '../conformance/real-redis.js';
-import { eventually, realEnv, temporaryFolder } from '../pm/real.js';
+import { eventually, realEnv, temporaryDirectory } from '../pm/real.js';
 import { MODULE_VALUE } from '../rdb/corpus.js';
 import { ScriptedSource } from './scripted-source.js';
 import { assertSame, clientOf, type Outcome, runTalus, startTalus } from './servers.js';
 
 let talus: TalusCluster;
-let mine: SteadyClient;
+let mine: ReconnectingClient;
 
 before(async () => {
   talus = await startTalus();
@@ -45,12 +50,12 @@ async function copied(
 }
 
 /** What Talus answers in one of its databases. */
-async function answers(
+async function replies(
   database: number,
   ...commands: readonly Argv[]
 ): Promise<readonly (string | undefined)[]> {
-  const [, ...replies] = await ask(mine, realEnv, [['SELECT', database], ...commands]);
-  return replies.map(textOf);
+  const [, ...repliesValue] = await sendWithRetries(mine, realEnv, [['SELECT', database], ...commands]);
+  return repliesValue.map(replyText);
 }
 
 test('a replica goes on in the database in which its master was: its own word for that is heard', async (context) => {
@@ -61,19 +66,19 @@ test('a replica goes on in the database in which its master was: its own word fo
   const client = await clientOf(master.port);
   context.after(() => client.close());
   const told = async (word: RegExp): Promise<boolean> =>
-    word.test(textOf(await replica.send([Buffer.from('INFO')])) ?? '');
+    word.test(replyText(await replica.send([Buffer.from('INFO')])) ?? '');
   await eventually('the replica follows', () => told(/master_link_status:up/));
-  await ask(client, realEnv, [
+  await sendWithRetries(client, realEnv, [
     ['SELECT', 3],
     ['SET', 'before', 'came'],
   ]);
   await eventually('the replica has it', () => told(/db3:keys=1/));
   const { code, stderr } = await copied(replica.port, ['--all-databases'], async () => {
-    await ask(client, realEnv, [['SET', 'after', 'came']]);
-    await client.askAll([['WAIT', 1, 0]]);
+    await sendWithRetries(client, realEnv, [['SET', 'after', 'came']]);
+    await client.sendAll([['WAIT', 1, 0]]);
   });
   assert.equal(code, 0, stderr);
-  assert.deepEqual(await answers(3, ['GET', 'before'], ['GET', 'after']), ['came', 'came']);
+  assert.deepEqual(await replies(3, ['GET', 'before'], ['GET', 'after']), ['came', 'came']);
 });
 
 test("functions are a server's: all databases of the copy have them, whenever they were loaded", async (context) => {
@@ -84,7 +89,7 @@ test("functions are a server's: all databases of the copy have them, whenever th
   const library = (name: string): string =>
     `#!lua name=${name}\nredis.register_function('${name}', function() return '${name}' end)`;
   const load = (name: string): Argv => ['FUNCTION', 'LOAD', library(name)];
-  await ask(client, realEnv, [
+  await sendWithRetries(client, realEnv, [
     load('early'),
     load('deleted'),
     ['SELECT', 4],
@@ -93,7 +98,7 @@ test("functions are a server's: all databases of the copy have them, whenever th
     ['SET', 'a', 1, 'EX', 10_000],
   ]);
   const { code, stderr } = await copied(source.port, ['--all-databases'], () =>
-    ask(client, realEnv, [
+    sendWithRetries(client, realEnv, [
       load('late'),
       ['FUNCTION', 'DELETE', 'deleted'],
       ['COPY', 'a', 'b', 'REPLACE', 'DB', 6],
@@ -101,8 +106,8 @@ test("functions are a server's: all databases of the copy have them, whenever th
   );
   assert.equal(code, 0, stderr);
   for (const database of [4, 5, 6])
-    assert.deepEqual(await answers(database, ['FCALL', 'early', 0], ['FCALL', 'late', 0]), ['early', 'late']);
-  const [, gone] = await mine.askAll([
+    assert.deepEqual(await replies(database, ['FCALL', 'early', 0], ['FCALL', 'late', 0]), ['early', 'late']);
+  const [, gone] = await mine.sendAll([
     ['SELECT', 5],
     ['FCALL', 'deleted', 0],
   ]);
@@ -113,12 +118,12 @@ test("functions are a server's: all databases of the copy have them, whenever th
 
 async function dataOf(...keys: readonly (readonly [name: string, value: Buffer])[]): Promise<Buffer> {
   async function* items(): AsyncGenerator<Buffer> {
-    yield fileHead({});
-    yield databaseItem(0);
-    for (const [name, value] of keys) yield* keyItem(Buffer.from(name), undefined, value);
+    yield encodeFileHeader({});
+    yield encodeSelectDatabase(0);
+    for (const [name, value] of keys) yield* encodeKey(Buffer.from(name), undefined, value);
   }
   const chunks: Buffer[] = [];
-  for await (const chunk of sealedFile(items())) chunks.push(chunk);
+  for await (const chunk of withRdbTrailer(items())) chunks.push(chunk);
   return Buffer.concat(chunks);
 }
 
@@ -132,13 +137,13 @@ test('a command that Talus has not ends a copy at once, and is named; or it is l
   const { code, stderr } = await stopped.end;
   assert.equal(code, 1);
   assert.match(stderr, /the source has done TS\.ADD "series:1", which Talus has not: --skip-modules/);
-  assert.deepEqual(await answers(8, ['GET', 'before']), ['1']);
+  assert.deepEqual(await replies(8, ['GET', 'before']), ['1']);
 
   const copy = runTalus('import', ...from, '9', '--skip-modules', '--cut-over');
   await eventually('the copy follows', () => /behind by/.test(copy.stderr()));
   source.send(
     ['TS.ADD', 'series:1', '*', '1'],
-    ['RESTORE', 'series:2', 0, sealPayload([MODULE_VALUE])],
+    ['RESTORE', 'series:2', 0, encodeDumpPayload([MODULE_VALUE])],
     ['RENAME', 'series:1', 'series:3'],
     ['SET', 'after', 1],
   );
@@ -146,7 +151,7 @@ test('a command that Talus has not ends a copy at once, and is named; or it is l
   assert.equal(whole.code, 0, whole.stderr);
   assert.match(whole.stderr, /left out: TS\.ADD "series:1"/);
   assert.match(whole.stderr, /left out: RESTORE "series:2"/);
-  assert.deepEqual(await answers(9, ['GET', 'after']), ['1']);
+  assert.deepEqual(await replies(9, ['GET', 'after']), ['1']);
 });
 
 test('a field whose life the source prolongs does not die in the copy, whose clock knows nothing of that', async (context) => {
@@ -157,7 +162,7 @@ test('a field whose life the source prolongs does not die in the copy, whose clo
     value: Buffer.from('1'),
     expireAtMs: soonMs,
   }));
-  const hash = Buffer.concat([...writeValue({ kind: 'hash', count: 2, fields, firstDeathMs: soonMs })]);
+  const hash = Buffer.concat([...writeValue({ kind: 'hash', count: 2, fields, firstExpiryMs: soonMs })]);
   const source = await ScriptedSource.start(await dataOf(['h', hash]));
   context.after(() => source.stop());
   const { code, stderr } = await copied(source.port, ['--table', '10'], async () => {
@@ -165,16 +170,16 @@ test('a field whose life the source prolongs does not die in the copy, whose clo
     source.send(['HPEXPIREAT', 'h', laterMs, 'FIELDS', 1, 'kept'], ['HDEL', 'h', 'dead']);
   });
   assert.equal(code, 0, stderr);
-  const [, times] = await ask(mine, realEnv, [
+  const [, times] = await sendWithRetries(mine, realEnv, [
     ['SELECT', 10],
     ['HPEXPIRETIME', 'h', 'FIELDS', 2, 'kept', 'dead'],
   ]);
-  assert.deepEqual(itemsOf(times).map(numberOf), [laterMs, -2]);
+  assert.deepEqual(replyItems(times).map(replyNumber), [laterMs, -2]);
 });
 
 test('a Redis with TLS as it comes wants a certificate of its clients, and says so where there is none', async (context) => {
-  const folder = await temporaryFolder(context);
-  const [key, certificate] = [join(folder, 'key.pem'), join(folder, 'certificate.pem')];
+  const directory = await temporaryDirectory(context);
+  const [key, certificate] = [join(directory, 'key.pem'), join(directory, 'certificate.pem')];
   const kind = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes', '-days', '2'];
   const names = ['-subj', '/CN=source', '-addext', 'subjectAltName=IP:127.0.0.1'];
   execFileSync('openssl', ['req', '-x509', ...kind, ...names, '-keyout', key, '-out', certificate], {
@@ -211,7 +216,7 @@ test('a Redis with TLS as it comes wants a certificate of its clients, and says 
   const own = ['--tls-cert-file', certificate, '--tls-key-file', key];
   const { code, stderr } = await runTalus('import', ...args, ...known, ...own).end;
   assert.equal(code, 0, stderr);
-  assert.deepEqual(await answers(11, ['GET', 'over']), ['TLS']);
+  assert.deepEqual(await replies(11, ['GET', 'over']), ['TLS']);
 });
 
 test('no table is written to where another one of the same copy is in use', async (context) => {
@@ -220,16 +225,16 @@ test('no table is written to where another one of the same copy is in use', asyn
   const client = await clientOf(source.port);
   context.after(() => client.close());
   for (const database of [12, 13])
-    await ask(client, realEnv, [
+    await sendWithRetries(client, realEnv, [
       ['SELECT', database],
       ['SET', 'a', 1],
     ]);
-  await answers(13, ['SET', 'mine', 1]);
+  await replies(13, ['SET', 'mine', 1]);
   const args = [`redis://127.0.0.1:${source.port}`, '--to', `127.0.0.1:${talus.port}`, '--all-databases'];
   const { code, stderr } = await runTalus('import', ...args).end;
   assert.equal(code, 1);
   assert.match(stderr, /table 13 has 1 keys already.*; no keys were copied/);
-  assert.deepEqual(await answers(12, ['GET', 'a']), [undefined]);
+  assert.deepEqual(await replies(12, ['GET', 'a']), [undefined]);
 });
 
 test('a source that aborts every full sync is given up on, and the error says what the table holds', async (context) => {
@@ -266,7 +271,7 @@ test('a source that aborts every full sync is given up on, and the error says wh
     }),
   );
   assert.deepEqual(
-    [await answers(14, ['GET', 'first']), await answers(15, ['GET', 'first'])],
+    [await replies(14, ['GET', 'first']), await replies(15, ['GET', 'first'])],
     [[undefined], ['v']],
   );
 });

@@ -10,10 +10,10 @@ import { pause, silentLog } from '../../runtime/env.js';
 import { systemEnv } from '../../runtime/system-env.js';
 import {
   addClientOptions,
+  formatTable,
   integerOption,
-  textTable,
-  whenUnavailable,
-  withAdmin,
+  tolerateUnavailable,
+  withAdminClient,
 } from '../common/admin-client.js';
 
 export interface WaitOptions extends Readonly<Record<string, unknown>> {
@@ -42,45 +42,45 @@ export function registerOperations(program: Command): void {
   addClientOptions(
     operation.command('cancel <id>').description('begin no further move; copies on their way arrive'),
   ).action(async (id: string, options: Readonly<Record<string, unknown>>) => {
-    const number = integerOption('id', 1)(id);
-    const cancelled = await withAdmin(options, (client) => client.cancelOperation(number));
-    process.stdout.write(`${sentenceOf(cancelled)}\n`);
+    const operationId = integerOption('id', 1)(id);
+    const cancelled = await withAdminClient(options, (client) => client.cancelOperation(operationId));
+    process.stdout.write(`${formatOperation(cancelled)}\n`);
   });
 }
 
 /** Prints what was begun and, with --wait, the progress until it has ended. */
-export async function follow(
+export async function reportOperation(
   client: AdminClient,
   operation: AdminOperation,
   { wait, timeout }: WaitOptions,
 ): Promise<void> {
-  process.stdout.write(`${sentenceOf(operation)}\n`);
+  process.stdout.write(`${formatOperation(operation)}\n`);
   if (!wait) return;
   const env = systemEnv(silentLog);
   const deadlineMs = env.monotonicMs() + timeout * 1000;
-  const progress = new Progress();
-  let last = operation;
-  while (last.state === 'running') {
+  const progress = new OperationProgress();
+  let latest = operation;
+  while (latest.state === 'running') {
     if (env.monotonicMs() >= deadlineMs) {
       progress.end();
-      throw new Error(`after ${timeout} seconds: ${sentenceOf(last)}; it goes on`);
+      throw new Error(`after ${timeout} seconds: ${formatOperation(latest)}; it goes on`);
     }
     await pause(env, POLL_MS);
     // While PM is away the command goes on waiting: another PM continues the operation.
-    const all = await client.listOperations().catch((error: unknown) => {
-      whenUnavailable(error);
-      return [last];
+    const operations = await client.listOperations().catch((error: unknown) => {
+      tolerateUnavailable(error);
+      return [latest];
     });
-    last = all.find(({ id }) => id === operation.id) ?? last;
-    progress.show(last, env.wallMs());
+    latest = operations.find(({ id }) => id === operation.id) ?? latest;
+    progress.show(latest, env.wallMs());
   }
   progress.end();
-  process.stdout.write(`${sentenceOf(last)}\n`);
-  if (last.state !== 'done') throw new Error(`operation ${last.id} was ${last.state}`);
+  process.stdout.write(`${formatOperation(latest)}\n`);
+  if (latest.state !== 'done') throw new Error(`operation ${latest.id} was ${latest.state}`);
 }
 
 async function rebalance(options: WaitOptions & { readonly dryRun?: boolean }): Promise<void> {
-  await withAdmin(options, async (client) => {
+  await withAdminClient(options, async (client) => {
     const { moves, operation } = await client.rebalance({ dryRun: options.dryRun === true });
     if (moves.length === 0) {
       process.stdout.write('nothing to move: the nodes hold about equally much\n');
@@ -88,19 +88,19 @@ async function rebalance(options: WaitOptions & { readonly dryRun?: boolean }): 
     }
     if (options.dryRun) {
       const names = new Map((await client.listNodes()).map(({ nodeId, name }) => [nodeId, name]));
-      const named = (nodeId: number): string => `${names.get(nodeId)} (${nodeId})`;
+      const formatNode = (nodeId: number): string => `${names.get(nodeId)} (${nodeId})`;
       const rows = moves.map(({ table, slot, fromNodeId, toNodeId }) => [
-        ...[table, slot, named(fromNodeId), named(toNodeId)],
+        ...[table, slot, formatNode(fromNodeId), formatNode(toNodeId)],
       ]);
-      process.stdout.write(`${textTable(['TABLE', 'SLOT', 'FROM', 'TO'], rows)}\n`);
+      process.stdout.write(`${formatTable(['TABLE', 'SLOT', 'FROM', 'TO'], rows)}\n`);
       return;
     }
-    await follow(client, operation!, options);
+    await reportOperation(client, operation!, options);
   });
 }
 
 async function list(options: Readonly<Record<string, unknown>>): Promise<void> {
-  const operations = await withAdmin(options, (client) => client.listOperations());
+  const operations = await withAdminClient(options, (client) => client.listOperations());
   if (options.json) {
     process.stdout.write(`${JSON.stringify(operations)}\n`);
     return;
@@ -112,51 +112,51 @@ async function list(options: Readonly<Record<string, unknown>>): Promise<void> {
     new Date(startedAtMs).toISOString().replace(/\.\d+Z$/, 'Z'),
     text,
   ]);
-  process.stdout.write(`${textTable(['ID', 'STATE', 'COPIES', 'BEGUN', 'WHAT'], rows)}\n`);
+  process.stdout.write(`${formatTable(['ID', 'STATE', 'COPIES', 'BEGUN', 'WHAT'], rows)}\n`);
 }
 
-function sentenceOf(operation: AdminOperation): string {
+function formatOperation(operation: AdminOperation): string {
   const { id, state, text, copies, copiesLeft } = operation;
-  const what = isOfSlots(operation) ? 'slots' : 'copies';
-  const left = state === 'running' ? `: ${copiesLeft} of ${copies} ${what} left` : '';
-  return `operation ${id}, ${text}: ${state}${left}`;
+  const noun = isSplitOrMerge(operation) ? 'slots' : 'copies';
+  const remaining = state === 'running' ? `: ${copiesLeft} of ${copies} ${noun} left` : '';
+  return `operation ${id}, ${text}: ${state}${remaining}`;
 }
 
 /** True for operations that split or merge slots, and move no copies. */
-function isOfSlots({ kind }: AdminOperation): boolean {
+function isSplitOrMerge({ kind }: AdminOperation): boolean {
   return kind === 'split' || kind === 'merge' || kind === 'slots';
 }
 
 /** One line that is overwritten on a terminal; elsewhere a line for each change. */
-class Progress {
-  private said = '';
+class OperationProgress {
+  private lastPrinted = '';
 
   show(operation: AdminOperation, nowMs: number): void {
     const { copies, copiesLeft, keys = 0, keysLeft = 0, bytes = 0, bytesLeft = 0, startedAtMs } = operation;
     const done = Math.max(0, copies - copiesLeft);
-    const moved = `${done} of ${copies} ${isOfSlots(operation) ? 'slots' : 'copies moved'}`;
-    if (!process.stderr.isTTY) return this.line(moved);
+    const summary = `${done} of ${copies} ${isSplitOrMerge(operation) ? 'slots' : 'copies moved'}`;
+    if (!process.stderr.isTTY) return this.printIfChanged(summary);
     // Slots differ in size, so the share of bytes is shown where it is known.
-    const share = bytes > 0 ? doneShare(bytes, bytesLeft) : doneShare(copies, copiesLeft);
-    const secondsLeft = Math.round(((nowMs - startedAtMs) / 1000) * (1 / share - 1));
-    const estimate = share > 0 && share < 1 ? `, about ${secondsLeft} s left` : '';
+    const fraction = bytes > 0 ? fractionDone(bytes, bytesLeft) : fractionDone(copies, copiesLeft);
+    const secondsLeft = Math.round(((nowMs - startedAtMs) / 1000) * (1 / fraction - 1));
+    const estimate = fraction > 0 && fraction < 1 ? `, about ${secondsLeft} s left` : '';
     const size = bytes > 0 ? `, ${keysLeft} of ${keys} keys and ${mebibytes(bytesLeft)} MiB to go` : '';
-    const bar = '#'.repeat(Math.round(share * BAR_WIDTH)).padEnd(BAR_WIDTH);
-    process.stderr.write(`\r\x1b[K[${bar}] ${moved}${size}${estimate}`);
+    const bar = '#'.repeat(Math.round(fraction * BAR_WIDTH)).padEnd(BAR_WIDTH);
+    process.stderr.write(`\r\x1b[K[${bar}] ${summary}${size}${estimate}`);
   }
 
   end(): void {
     if (process.stderr.isTTY) process.stderr.write('\r\x1b[K');
   }
 
-  private line(text: string): void {
-    if (text !== this.said) process.stderr.write(`${text}\n`);
-    this.said = text;
+  private printIfChanged(text: string): void {
+    if (text !== this.lastPrinted) process.stderr.write(`${text}\n`);
+    this.lastPrinted = text;
   }
 }
 
-function doneShare(all: number, left: number): number {
-  return all === 0 ? 1 : Math.max(0, all - left) / all;
+function fractionDone(total: number, remaining: number): number {
+  return total === 0 ? 1 : Math.max(0, total - remaining) / total;
 }
 
 function mebibytes(bytes: number): number {

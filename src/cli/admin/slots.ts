@@ -5,9 +5,9 @@
 import type { Command } from 'commander';
 import { MANAGER_TABLE } from '../../cluster/manager-table.js';
 import type { AdminClient } from '../../rpc/admin/admin-client.js';
-import { addClientOptions, integerOption, withAdmin } from '../common/admin-client.js';
-import { meantNode } from './nodes.js';
-import { addWaitOptions, follow, type WaitOptions } from './operations.js';
+import { addClientOptions, integerOption, withAdminClient } from '../common/admin-client.js';
+import { resolveNode } from './nodes.js';
+import { addWaitOptions, reportOperation, type WaitOptions } from './operations.js';
 
 interface RecoverOptions extends Readonly<Record<string, unknown>> {
   readonly unsafe?: boolean;
@@ -35,48 +35,48 @@ export function registerSlot(program: Command): void {
       .command('move <table> <slot> <from> <to>')
       .description("move a node's copy of a slot to another node"),
   ).action((table: string, slotText: string, fromNode: string, toNode: string, options: WaitOptions) =>
-    withAdmin(options, async (client) => {
+    withAdminClient(options, async (client) => {
       const request = { table, slot: integerOption('slot', 0)(slotText), fromNode, toNode };
-      await follow(client, await client.moveSlot(request), options);
+      await reportOperation(client, await client.moveSlot(request), options);
     }),
   );
-  registerSplit(slot);
+  registerSplitAndMerge(slot);
   addClientOptions(
     slot.command('transfer <table> <slot> <node>').description('make a node lead a slot'),
   ).action(
     async (table: string, slotText: string, nodeText: string, options: Readonly<Record<string, unknown>>) => {
       const slotNumber = integerOption('slot', 0)(slotText);
-      await withAdmin(options, async (client) => {
+      await withAdminClient(options, async (client) => {
         // The id is sent, as PMs of earlier versions take no names.
-        const { nodeId: toNodeId, name } = await meantNode(client, nodeText, 'alive');
+        const { nodeId: toNodeId, name } = await resolveNode(client, nodeText, 'alive');
         const { fromNodeId } = await client.transferLeader({ table, slot: slotNumber, toNodeId });
-        const from = fromNodeId === toNodeId ? 'already led by' : `led by node ${fromNodeId}, now by`;
-        process.stdout.write(`slot ${slotNumber} of ${table}: ${from} node ${toNodeId} (${name})\n`);
+        const outcome = fromNodeId === toNodeId ? 'already led by' : `led by node ${fromNodeId}, now by`;
+        process.stdout.write(`slot ${slotNumber} of ${table}: ${outcome} node ${toNodeId} (${name})\n`);
       });
     },
   );
 }
 
-function registerSplit(slot: Command): void {
+function registerSplitAndMerge(slot: Command): void {
   addWaitOptions(slot.command('split <table> <slot>').description('make two slots of one'))
     .option(
       '--at <place>',
       'the first hash slot of the new one, or in a table by range its first key (default: the middle)',
     )
     .action((table: string, slotText: string, { at = '', ...options }: SplitOptions) =>
-      withAdmin(options, async (client) => {
+      withAdminClient(options, async (client) => {
         // Both forms are sent: PM knows by the table which one is meant.
-        const place = { at: /^\d{1,5}$/.test(at) ? Number(at) : 0, atKey: Buffer.from(at) };
-        const request = { table, slot: integerOption('slot', 0)(slotText), ...place };
-        await follow(client, await client.splitSlot(request), options);
+        const splitPoint = { at: /^\d{1,5}$/.test(at) ? Number(at) : 0, atKey: Buffer.from(at) };
+        const request = { table, slot: integerOption('slot', 0)(slotText), ...splitPoint };
+        await reportOperation(client, await client.splitSlot(request), options);
       }),
     );
   addWaitOptions(
     slot.command('merge <table> <slot>').description('make one slot of it and the one whose keys follow'),
   ).action((table: string, slotText: string, options: WaitOptions) =>
-    withAdmin(options, async (client) => {
+    withAdminClient(options, async (client) => {
       const request = { table, slot: integerOption('slot', 0)(slotText) };
-      await follow(client, await client.mergeSlot(request), options);
+      await reportOperation(client, await client.mergeSlot(request), options);
     }),
   );
 }
@@ -89,23 +89,23 @@ async function recover(table: string, slotText: string | undefined, options: Rec
     throw new Error(
       'what only the lost copies held would be gone: repeat with --unsafe, and see what it says',
     );
-  const refusals = await withAdmin(options, async (client) => {
+  const failures = await withAdminClient(options, async (client) => {
     const slots =
-      slotText === undefined ? await stuckSlots(client, table) : [integerOption('slot', 0)(slotText)];
+      slotText === undefined ? await slotsWithoutQuorum(client, table) : [integerOption('slot', 0)(slotText)];
     if (slots.length === 0) throw new Error(`each slot of ${table} has a leader: nothing is to be recovered`);
-    const refused: string[] = [];
+    const errors: string[] = [];
     for (const slot of slots) {
       const text = await client.recoverSlot({ table, slot, dryRun: !options.yes }).then(
-        (done) => done.text,
+        (result) => result.text,
         // The other slots are recovered all the same.
-        (error: unknown) => void refused.push(error instanceof Error ? error.message : String(error)),
+        (error: unknown) => void errors.push(error instanceof Error ? error.message : String(error)),
       );
       if (text !== undefined) process.stdout.write(`${text}\n`);
     }
-    if (refused.length === slots.length) throw new Error(refused.join('\n'));
-    return refused;
+    if (errors.length === slots.length) throw new Error(errors.join('\n'));
+    return errors;
   });
-  if (refusals.length > 0) process.stderr.write(`${refusals.join('\n')}\n`);
+  if (failures.length > 0) process.stderr.write(`${failures.join('\n')}\n`);
   if (!options.yes)
     throw new Error(
       'nothing was changed. If the other nodes are lost for good, repeat with --yes; never start them again with their folders',
@@ -115,7 +115,7 @@ async function recover(table: string, slotText: string | undefined, options: Rec
   );
 }
 
-async function stuckSlots(client: AdminClient, table: string): Promise<readonly number[]> {
+async function slotsWithoutQuorum(client: AdminClient, table: string): Promise<readonly number[]> {
   const slots = await client.listSlots(table);
-  return slots.filter((one) => one.leaderNodeId === 0 || one.isRecoverable).map(({ slot }) => slot);
+  return slots.filter((info) => info.leaderNodeId === 0 || info.isRecoverable).map(({ slot }) => slot);
 }

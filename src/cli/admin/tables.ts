@@ -5,11 +5,17 @@ import { createInterface } from 'node:readline/promises';
 import { Writable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import type { Command } from 'commander';
-import { readSecretFile, secretIn } from '../../runtime/config-parsing.js';
-import { addClientOptions, integerOption, many, textTable, withAdmin } from '../common/admin-client.js';
-import { plainName, replicasText, tableJson } from '../diagnostics/status.js';
-import { addWaitOptions, follow, type WaitOptions } from './operations.js';
-import { registerReplicas } from './table-replicas.js';
+import { decodeSecret, readSecretFile } from '../../runtime/config-parsing.js';
+import {
+  addClientOptions,
+  formatCount,
+  formatTable,
+  integerOption,
+  withAdminClient,
+} from '../common/admin-client.js';
+import { formatEnumName, formatReplicaCount, tableJson } from '../diagnostics/status.js';
+import { addWaitOptions, reportOperation, type WaitOptions } from './operations.js';
+import { registerTableReplicas } from './table-replicas.js';
 
 interface PasswordSource extends Readonly<Record<string, unknown>> {
   readonly passwordFile?: string;
@@ -29,7 +35,7 @@ const STDIN = '-';
 export function registerTable(program: Command): void {
   const table = program.command('table').description('create, list, change and drop tables');
   registerCreate(table);
-  registerReplicas(table);
+  registerTableReplicas(table);
   registerSlots(table);
   registerPassword(table);
   addClientOptions(table.command('list').description('list tables'))
@@ -68,9 +74,9 @@ function registerSlots(table: Command): void {
     .command('slots <name> <number>')
     .description('split or merge slots of a table until it has so many, while clients go on');
   addWaitOptions(command).action((name: string, numberText: string, options: WaitOptions) =>
-    withAdmin(options, async (client) => {
+    withAdminClient(options, async (client) => {
       const slots = integerOption('number', 1)(numberText);
-      await follow(client, await client.setTableSlots({ table: name, slots }), options);
+      await reportOperation(client, await client.setTableSlots({ table: name, slots }), options);
     }),
   );
 }
@@ -92,15 +98,19 @@ interface PasswordOptions extends PasswordSource {
 
 async function setPassword(name: string, options: PasswordOptions): Promise<void> {
   const { passwordFile, passwordPrompt, dropOld = false } = options;
-  const isNew = !dropOld || passwordFile !== undefined || passwordPrompt === true;
+  const hasNewPassword = !dropOld || passwordFile !== undefined || passwordPrompt === true;
   const source = passwordPrompt || process.stdin.isTTY ? { passwordPrompt: true } : { passwordFile: STDIN };
-  const password = isNew ? await passwordOf(passwordFile === undefined ? source : { passwordFile }) : '';
-  const table = await withAdmin(options, (client) => client.setTablePassword({ name, password, dropOld }));
-  const older = table.olderPasswordValid
+  const password = hasNewPassword
+    ? await readPassword(passwordFile === undefined ? source : { passwordFile })
+    : '';
+  const table = await withAdminClient(options, (client) =>
+    client.setTablePassword({ name, password, dropOld }),
+  );
+  const oldPasswordStatus = table.olderPasswordValid
     ? `the one before stays valid until: talus table password ${name} --drop-old`
     : 'no other is valid';
   process.stdout.write(
-    `table ${name} ${isNew ? 'has the new password' : 'keeps its newest password'}; ${older}\n`,
+    `table ${name} ${hasNewPassword ? 'has the new password' : 'keeps its newest password'}; ${oldPasswordStatus}\n`,
   );
 }
 
@@ -113,20 +123,22 @@ async function create(name: string, options: CreateOptions): Promise<void> {
   }
   const byRange = options.by === 'range';
   const mode = options.mode === 'async' ? 'TABLE_MODE_ASYNC' : 'TABLE_MODE_QUORUM';
-  const password = await passwordOf(options);
+  const password = await readPassword(options);
   const { slots, replicas } = options;
-  const made = await withAdmin(options, (client) =>
+  const created = await withAdminClient(options, (client) =>
     client.createTable({ name, mode, password, byRange, slots: slots ?? 0, replicas: replicas ?? 0 }),
   );
-  if (byRange && !made.byRange)
+  if (byRange && !created.byRange)
     throw new Error(
       `table ${name} was made by hash: PM is of a version that knows no others. Drop it, and upgrade PM`,
     );
-  process.stdout.write(`table ${made.name} created: ${many(made.slots, 'slot')} x ${replicasText(made)}\n`);
+  process.stdout.write(
+    `table ${created.name} created: ${formatCount(created.slots, 'slot')} x ${formatReplicaCount(created)}\n`,
+  );
 }
 
 async function list(options: Readonly<Record<string, unknown>>): Promise<void> {
-  const tables = await withAdmin(options, (client) => client.listTables());
+  const tables = await withAdminClient(options, (client) => client.listTables());
   if (options.json) {
     process.stdout.write(`${JSON.stringify(tables.map(tableJson))}\n`);
     return;
@@ -138,47 +150,49 @@ async function list(options: Readonly<Record<string, unknown>>): Promise<void> {
     (table.replicasWanted ?? 0) > table.replicas
       ? `${table.replicas} of ${table.replicasWanted}`
       : table.replicas,
-    plainName(table.mode),
+    formatEnumName(table.mode),
     table.passwordProtected ? (table.olderPasswordValid ? 'two' : 'yes') : 'no',
     table.byRange ? 'range' : 'hash',
   ]);
-  process.stdout.write(`${textTable(['ID', 'NAME', 'SLOTS', 'REPLICAS', 'MODE', 'PASSWORD', 'BY'], rows)}\n`);
+  process.stdout.write(
+    `${formatTable(['ID', 'NAME', 'SLOTS', 'REPLICAS', 'MODE', 'PASSWORD', 'BY'], rows)}\n`,
+  );
 }
 
 async function drop(name: string, options: Readonly<Record<string, unknown>>): Promise<void> {
   if (!options.yes) throw new Error(`table ${name} and its data would be gone for good: repeat with --yes`);
-  await withAdmin(options, (client) => client.dropTable(name));
+  await withAdminClient(options, (client) => client.dropTable(name));
   process.stdout.write(`table ${name} dropped\n`);
 }
 
 /** The password; empty: none. It is never taken from the command's arguments, which every user of the machine can read. */
-async function passwordOf(options: PasswordSource): Promise<string> {
-  const password = await givenPassword(options);
+async function readPassword(options: PasswordSource): Promise<string> {
+  const password = await readPasswordSource(options);
   if (password === '') throw new Error('the password is empty');
   return password ?? '';
 }
 
-async function givenPassword(options: PasswordSource): Promise<string | undefined> {
+async function readPasswordSource(options: PasswordSource): Promise<string | undefined> {
   if (options.passwordFile !== undefined) {
     if (options.passwordFile !== STDIN) return readSecretFile(options.passwordFile);
-    return secretIn(await buffer(process.stdin), 'the standard input');
+    return decodeSecret(await buffer(process.stdin), 'the standard input');
   }
   if (!options.passwordPrompt) return undefined;
-  const first = await ask('password: ');
-  if (first !== (await ask('again: '))) throw new Error('the two passwords differ');
+  const first = await promptHidden('password: ');
+  if (first !== (await promptHidden('again: '))) throw new Error('the two passwords differ');
   return first;
 }
 
 /** Reads a line without showing it. */
-async function ask(question: string): Promise<string> {
+async function promptHidden(question: string): Promise<string> {
   if (!process.stdin.isTTY) throw new Error('--password-prompt needs a terminal; use --password-file');
   process.stderr.write(question);
   const silent = new Writable({ write: (_chunk, _encoding, done) => done() });
-  const lines = createInterface({ input: process.stdin, output: silent, terminal: true });
+  const readline = createInterface({ input: process.stdin, output: silent, terminal: true });
   try {
-    return await lines.question('');
+    return await readline.question('');
   } finally {
-    lines.close();
+    readline.close();
     process.stderr.write('\n');
   }
 }

@@ -2,15 +2,15 @@
  * `talus user drop`: users are made by clients (ACL SETUSER); this lets an operator in again whom they have locked out.
  */
 import type { Command } from 'commander';
-import { addClientOptions, withAdmin } from '../common/admin-client.js';
+import { addClientOptions, withAdminClient } from '../common/admin-client.js';
 
 export function registerUser(program: Command): void {
   const user = program.command('user').description('remove users that ACL SETUSER made');
-  const about = "remove a user; 'default': give the default user its rights back";
-  addClientOptions(user.command('drop <name>').description(about)).action(drop);
+  const description = "remove a user; 'default': give the default user its rights back";
+  addClientOptions(user.command('drop <name>').description(description)).action(drop);
 }
 
 async function drop(name: string, options: Readonly<Record<string, unknown>>): Promise<void> {
-  await withAdmin(options, (client) => client.dropUser(name));
+  await withAdminClient(options, (client) => client.dropUser(name));
   process.stdout.write(`user ${name} dropped\n`);
 }

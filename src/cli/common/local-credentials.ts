@@ -8,7 +8,7 @@ import { connect } from 'node:tls';
 import { MEMBER_NAME } from '../../rpc/security/credentials.js';
 import { environmentName } from '../../runtime/config.js';
 import { readPemFile } from '../../runtime/config-parsing.js';
-import { type OwnCluster, ownCluster } from '../config/node-directory.js';
+import { findLocalMembership, type LocalMembership } from '../config/node-directory.js';
 
 type Options = Readonly<Record<string, unknown>>;
 
@@ -17,46 +17,46 @@ const TLS_OPTIONS = ['tlsCertFile', 'tlsKeyFile', 'tlsCaFile'];
 const HANDSHAKE_TIMEOUT_MS = 3000;
 
 /** Whether a flag or an environment variable sets one of these options. */
-export function isGiven(options: Options, keys: readonly string[]): boolean {
+export function isOptionSet(options: Options, keys: readonly string[]): boolean {
   return keys.some((key) => options[key] !== undefined || process.env[environmentName(key)] !== undefined);
 }
 
 export function hasCredentials(options: Options): boolean {
-  return isGiven(options, [...TOKEN_OPTIONS, ...TLS_OPTIONS]);
+  return isOptionSet(options, [...TOKEN_OPTIONS, ...TLS_OPTIONS]);
 }
 
 /** Returns the node's token file and TLS files, except those that the operator has set. */
-export function missingCredentials(own: OwnCluster, options: Options): Options {
-  const { clusterTokenFile, tlsCertFile, tlsKeyFile, tlsCaFile } = own;
+export function missingCredentials(local: LocalMembership, options: Options): Options {
+  const { clusterTokenFile, tlsCertFile, tlsKeyFile, tlsCaFile } = local;
   return {
-    ...(!isGiven(options, TOKEN_OPTIONS) && { clusterTokenFile }),
-    ...(!isGiven(options, TLS_OPTIONS) && { tlsCertFile, tlsKeyFile, tlsCaFile }),
+    ...(!isOptionSet(options, TOKEN_OPTIONS) && { clusterTokenFile }),
+    ...(!isOptionSet(options, TLS_OPTIONS) && { tlsCertFile, tlsKeyFile, tlsCaFile }),
   };
 }
 
 /** Returns the credentials that `options` lack if one of the addresses belongs to the cluster of this machine's node, and none otherwise. */
-export async function credentialsFor(addresses: readonly string[], options: Options): Promise<Options> {
-  if (isGiven(options, TOKEN_OPTIONS) && isGiven(options, TLS_OPTIONS)) return {};
-  const own = await findUsableCluster();
-  if (own === undefined) return {};
+export async function localCredentialsFor(addresses: readonly string[], options: Options): Promise<Options> {
+  if (isOptionSet(options, TOKEN_OPTIONS) && isOptionSet(options, TLS_OPTIONS)) return {};
+  const local = await tryFindLocalMembership();
+  if (local === undefined) return {};
   for (const address of addresses) {
-    const peer = await identifyPeer(own, address);
-    if (peer !== 'unreachable') return peer === 'member' ? missingCredentials(own, options) : {};
+    const peer = await identifyPeer(local, address);
+    if (peer !== 'unreachable') return peer === 'member' ? missingCredentials(local, options) : {};
   }
   return {};
 }
 
 /** A broken node.yaml on this machine must not block commands that are meant for another cluster. */
-export function findUsableCluster(): Promise<OwnCluster | undefined> {
-  return ownCluster().catch((error: Error) => {
+export function tryFindLocalMembership(): Promise<LocalMembership | undefined> {
+  return findLocalMembership().catch((error: Error) => {
     process.stderr.write(`talus: ignoring the keys of the node on this machine: ${error.message}\n`);
     return undefined;
   });
 }
 
-type Peer = 'member' | 'foreign' | 'unreachable';
+type PeerKind = 'member' | 'foreign' | 'unreachable';
 
-export async function identifyPeer({ pm, tlsCaFile }: OwnCluster, address: string): Promise<Peer> {
+export async function identifyPeer({ pm, tlsCaFile }: LocalMembership, address: string): Promise<PeerKind> {
   if (pm.includes(address)) return 'member';
   const [, host, port] = /^\[?(.+?)\]?:(\d{1,5})$/.exec(address) ?? [];
   if (tlsCaFile === undefined || host === undefined || Number(port) > 65_535) return 'unreachable';
@@ -69,8 +69,8 @@ export async function identifyPeer({ pm, tlsCaFile }: OwnCluster, address: strin
     ALPNProtocols: ['h2'],
     ...trust,
   });
-  return new Promise<Peer>((resolve) => {
-    let failure: Peer = 'unreachable';
+  return new Promise<PeerKind>((resolve) => {
+    let failure: PeerKind = 'unreachable';
     socket.once('connect', () => {
       failure = 'foreign';
     });

@@ -3,33 +3,33 @@
  */
 import type { Env } from '../../runtime/env.js';
 
-const TERMINAL_MS = 200;
-const ELSEWHERE_MS = 5000;
+const TTY_INTERVAL_MS = 200;
+const NON_TTY_INTERVAL_MS = 5000;
 
 export class ProgressLine {
-  private shownAtMs = Number.NEGATIVE_INFINITY;
-  private isOpen = false;
+  private lastUpdateMs = Number.NEGATIVE_INFINITY;
+  private isVisible = false;
 
   constructor(private readonly env: Pick<Env, 'monotonicMs'>) {}
 
   /** Calls `text` only if it is time to show something. */
-  show(text: () => string): void {
+  update(text: () => string): void {
     const nowMs = this.env.monotonicMs();
     const { isTTY } = process.stderr;
-    if (nowMs - this.shownAtMs < (isTTY ? TERMINAL_MS : ELSEWHERE_MS)) return;
-    this.shownAtMs = nowMs;
+    if (nowMs - this.lastUpdateMs < (isTTY ? TTY_INTERVAL_MS : NON_TTY_INTERVAL_MS)) return;
+    this.lastUpdateMs = nowMs;
     process.stderr.write(isTTY ? `\r\x1b[K${text()}` : `${text()}\n`);
-    this.isOpen = isTTY;
+    this.isVisible = isTTY;
   }
 
   /** Prints a line that stays. */
-  say(text: string): void {
-    this.end();
+  print(text: string): void {
+    this.clear();
     process.stderr.write(`${text.replaceAll('\n', ' ')}\n`);
   }
 
-  end(): void {
-    if (this.isOpen) process.stderr.write('\r\x1b[K');
-    this.isOpen = false;
+  clear(): void {
+    if (this.isVisible) process.stderr.write('\r\x1b[K');
+    this.isVisible = false;
   }
 }

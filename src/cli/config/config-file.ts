@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { chown, mkdir, readFile, rename, stat, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { parseDocument } from 'yaml';
-import { decodeText, plainBlanks } from '../../runtime/config-parsing.js';
+import { decodeText, normalizeWhitespace } from '../../runtime/config-parsing.js';
 
 export interface PlannedFile {
   readonly path: string;
@@ -11,15 +11,19 @@ export interface PlannedFile {
 }
 
 /**
- * Sets what Talus decides, and removes what it leaves undefined. What the operator added stays, comments too. `atFirst` is written
+ * Sets what Talus decides, and removes what it leaves undefined. What the operator added stays, comments too. `initialDefaults` is written
  * into a new file only: from then on it is the operator's.
  */
-export async function planFile(path: string, settings: object, atFirst: object = {}): Promise<PlannedFile> {
+export async function planConfigFile(
+  path: string,
+  settings: object,
+  initialDefaults: object = {},
+): Promise<PlannedFile> {
   const isNew = !existsSync(path);
-  const document = parseDocument(isNew ? '' : plainBlanks(decodeText(await readFile(path))));
+  const document = parseDocument(isNew ? '' : normalizeWhitespace(decodeText(await readFile(path))));
   // The process itself would report this, but for a file that it did not write.
   if (document.errors.length > 0) throw new Error(`${path}: not YAML: ${document.errors[0]!.message}`);
-  for (const [key, value] of Object.entries(isNew ? { ...atFirst, ...settings } : settings)) {
+  for (const [key, value] of Object.entries(isNew ? { ...initialDefaults, ...settings } : settings)) {
     if (value === undefined) document.delete(key);
     else document.set(key, value);
   }
@@ -27,11 +31,11 @@ export async function planFile(path: string, settings: object, atFirst: object =
 }
 
 /** Writes a file that only its owner may read, whole or not at all, also when the machine loses its power. */
-export async function writePrivately({ path, text }: PlannedFile): Promise<void> {
+export async function writePrivateFile({ path, text }: PlannedFile): Promise<void> {
   await mkdir(dirname(path), { recursive: true, mode: 0o700 });
   await writeFile(`${path}.new`, text, { mode: 0o600, flush: true });
   // When root updates a user's file, the user's node must still be able to read it.
-  const replaced = process.getuid?.() === 0 ? await stat(path).catch(() => undefined) : undefined;
-  if (replaced !== undefined && replaced.uid !== 0) await chown(`${path}.new`, replaced.uid, replaced.gid);
+  const existing = process.getuid?.() === 0 ? await stat(path).catch(() => undefined) : undefined;
+  if (existing !== undefined && existing.uid !== 0) await chown(`${path}.new`, existing.uid, existing.gid);
   await rename(`${path}.new`, path);
 }

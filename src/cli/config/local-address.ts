@@ -12,18 +12,21 @@ type Interfaces = Readonly<Record<string, readonly NetworkInterfaceInfo[] | unde
 const BRIDGES = /^(docker|br-|veth|virbr|cni|flannel|cali|podman|lxc|lxd|vmnet)/;
 
 /** Addresses for other machines, the best first. Empty without a network. Pure. */
-export function outerAddresses(interfaces: Interfaces, wayOut: string | undefined): readonly string[] {
-  const rank = (name: string): number => (name === wayOut ? 0 : BRIDGES.test(name) ? 2 : 1);
+export function externalAddresses(
+  interfaces: Interfaces,
+  defaultRouteInterface: string | undefined,
+): readonly string[] {
+  const rank = (name: string): number => (name === defaultRouteInterface ? 0 : BRIDGES.test(name) ? 2 : 1);
   return Object.entries(interfaces)
     .flatMap(([name, addresses = []]) => addresses.map((address) => ({ name, address })))
     .filter(({ address }) => !address.internal && !/^(fe80:|169\.254\.)/i.test(address.address))
-    .sort((one, other) => rank(one.name) - rank(other.name) || family(one.address) - family(other.address))
+    .sort((a, b) => rank(a.name) - rank(b.name) || family(a.address) - family(b.address))
     .map(({ address }) => address.address);
 }
 
 /** This machine's addresses, the best first. */
-export function ownAddresses(): readonly string[] {
-  return outerAddresses(networkInterfaces(), defaultInterface());
+export function localAddresses(): readonly string[] {
+  return externalAddresses(networkInterfaces(), defaultInterface());
 }
 
 /**
@@ -34,29 +37,31 @@ export function currentAddress(
   previous: string,
   peers: readonly string[],
   interfaces: Interfaces,
-  wayOut: string | undefined,
+  defaultRouteInterface: string | undefined,
 ): string | undefined {
   const all = Object.values(interfaces).flatMap((addresses = []) => addresses);
   if (all.some(({ address }) => address === previous)) return previous;
-  const choices = outerAddresses(interfaces, wayOut).filter((address) => isIP(address) === isIP(previous));
-  const isNearPeer = (choice: string): boolean => {
-    const prefix = all.find(({ address }) => address === choice)?.cidr?.split('/')[1];
+  const candidates = externalAddresses(interfaces, defaultRouteInterface).filter(
+    (address) => isIP(address) === isIP(previous),
+  );
+  const isNearPeer = (candidate: string): boolean => {
+    const prefix = all.find(({ address }) => address === candidate)?.cidr?.split('/')[1];
     if (prefix === undefined) return false;
-    const type = isIP(choice) === 4 ? 'ipv4' : 'ipv6';
+    const type = isIP(candidate) === 4 ? 'ipv4' : 'ipv6';
     const subnet = new BlockList();
-    subnet.addSubnet(choice, Number(prefix), type);
-    return peers.some((peer) => isIP(peer) === isIP(choice) && subnet.check(peer, type));
+    subnet.addSubnet(candidate, Number(prefix), type);
+    return peers.some((peer) => isIP(peer) === isIP(candidate) && subnet.check(peer, type));
   };
-  return choices.find(isNearPeer) ?? choices[0];
+  return candidates.find(isNearPeer) ?? candidates[0];
 }
 
 /** `currentAddress` for this machine's interfaces. */
-export function ownCurrentAddress(previous: string, peers: readonly string[]): string | undefined {
+export function currentLocalAddress(previous: string, peers: readonly string[]): string | undefined {
   return currentAddress(previous, peers, networkInterfaces(), defaultInterface());
 }
 
 /** The node's name where the operator gives none. */
-export function ownName(): string {
+export function defaultNodeName(): string {
   const name = hostname().split('.')[0]!.slice(0, NAME_LENGTH_MAX);
   return name === '' || name === 'localhost' ? 'node-1' : name;
 }

@@ -15,104 +15,106 @@ import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { parseDocument } from 'yaml';
 import type { NodeInfo, Topology } from '../../cluster/topology.js';
-import { type CertifiedKey, issueCertificate } from '../../join/certificate-authority.js';
+import { type CertificateAndKey, issueCertificate } from '../../join/certificate-authority.js';
 import type { NodeConfig } from '../../node/config/config.js';
 import { TOPOLOGY_FILE } from '../../node/identity/data-directory.js';
 import { isWildcard, managerAddresses, ownManagerAddress } from '../../rpc/placement/manager-addresses.js';
 import { hostPort } from '../../rpc/security/credentials.js';
 import { loadConfig } from '../../runtime/config.js';
-import { writePrivately } from './config-file.js';
-import { ownCurrentAddress } from './local-address.js';
+import { writePrivateFile } from './config-file.js';
+import { currentLocalAddress } from './local-address.js';
 
-export interface MachineFiles {
-  readonly folder: string;
-  readonly settings: string;
-  readonly own: string;
-  readonly authority: string;
-  readonly authorityKey: string;
+export interface NodePaths {
+  readonly directory: string;
+  readonly configFile: string;
+  readonly nodePem: string;
+  readonly ca: string;
+  readonly caKey: string;
   readonly token: string;
 }
 
-export interface OwnCluster {
+export interface LocalMembership {
   readonly pm: readonly string[];
   readonly tlsCertFile: string | undefined;
   readonly tlsKeyFile: string | undefined;
   readonly tlsCaFile: string | undefined;
   readonly clusterTokenFile: string | undefined;
-  readonly files: MachineFiles;
+  readonly files: NodePaths;
 }
 
 /** The data folder when none is named: root's node belongs to the machine, another user's to that user. */
-export function defaultFolder(): string {
-  if (process.getuid?.() === 0) return MACHINE_FOLDER;
+export function defaultDataDirectory(): string {
+  if (process.getuid?.() === 0) return SYSTEM_DATA_DIRECTORY;
   return join(process.env.XDG_DATA_HOME || join(homedir(), '.local', 'share'), 'talus');
 }
 
-const MACHINE_FOLDER = '/var/lib/talus';
+const SYSTEM_DATA_DIRECTORY = '/var/lib/talus';
 
-export function machineFiles(folder: string): MachineFiles {
-  const key = (name: string): string => join(folder, 'keys', name);
+export function nodePaths(directory: string): NodePaths {
+  const keyPath = (name: string): string => join(directory, 'keys', name);
   return {
-    folder,
-    settings: join(folder, 'node.yaml'),
-    own: key('node.pem'),
-    authority: key('authority.pem'),
-    authorityKey: key('authority-key.pem'),
-    token: key('cluster-token'),
+    directory,
+    configFile: join(directory, 'node.yaml'),
+    nodePem: keyPath('node.pem'),
+    ca: keyPath('authority.pem'),
+    caKey: keyPath('authority-key.pem'),
+    token: keyPath('cluster-token'),
   };
 }
 
 /** The settings by which a node finds its secrets. */
-export function secretSettings(files: MachineFiles): Readonly<Record<string, string>> {
+export function secretSettings(files: NodePaths): Readonly<Record<string, string>> {
   return {
     'cluster-token-file': files.token,
-    'tls-cert-file': files.own,
-    'tls-key-file': files.own,
-    'tls-ca-file': files.authority,
-    'tls-ca-key-file': files.authorityKey,
+    'tls-cert-file': files.nodePem,
+    'tls-key-file': files.nodePem,
+    'tls-ca-file': files.ca,
+    'tls-ca-key-file': files.caKey,
   };
 }
 
 export async function writeSecrets(
-  files: MachineFiles,
-  authority: CertifiedKey,
+  files: NodePaths,
+  ca: CertificateAndKey,
   {
     name,
     clusterToken,
     nowMs,
   }: { readonly name: string; readonly clusterToken: string; readonly nowMs: number },
 ): Promise<void> {
-  const own = await issueCertificate(authority, name, nowMs);
-  const texts = {
-    [files.authority]: authority.certificate,
-    [files.authorityKey]: authority.key,
+  const nodeCertificate = await issueCertificate(ca, name, nowMs);
+  const contents = {
+    [files.ca]: ca.certificate,
+    [files.caKey]: ca.key,
     [files.token]: `${clusterToken}\n`,
-    [files.own]: own.key + own.certificate + authority.certificate,
+    [files.nodePem]: nodeCertificate.key + nodeCertificate.certificate + ca.certificate,
   };
-  for (const [path, text] of Object.entries(texts)) await writePrivately({ path, text });
+  for (const [path, text] of Object.entries(contents)) await writePrivateFile({ path, text });
 }
 
 /** What commands on this machine need to reach its cluster. Undefined where no node of `talus init` or `join` is, or another user owns it. */
-export async function ownCluster(): Promise<OwnCluster | undefined> {
-  const folders = [process.env.TALUS_DATA_DIR ?? defaultFolder(), MACHINE_FOLDER];
-  const files = folders.map(machineFiles).find(({ own }) => isReadable(own));
+export async function findLocalMembership(): Promise<LocalMembership | undefined> {
+  const directories = [process.env.TALUS_DATA_DIR ?? defaultDataDirectory(), SYSTEM_DATA_DIRECTORY];
+  const files = directories.map(nodePaths).find(({ nodePem }) => isReadable(nodePem));
   if (files === undefined) return undefined;
   const { nodeConfigSchema } = await import('../../node/config/config.js');
-  const config = withCurrentAddress(loadConfig(nodeConfigSchema, { file: files.settings }));
+  const config = withCurrentAddress(loadConfig(nodeConfigSchema, { file: files.configFile }));
   const { tlsCertFile, tlsKeyFile, tlsCaFile, clusterTokenFile } = config;
-  return { pm: managersOf(config), tlsCertFile, tlsKeyFile, tlsCaFile, clusterTokenFile, files };
+  return { pm: knownPmAddresses(config), tlsCertFile, tlsKeyFile, tlsCaFile, clusterTokenFile, files };
 }
 
 /** Addresses (`host:port`) of the cluster's managers: first the one on this machine, then those that its node knows. */
-export function managersOf(config: NodeConfig): readonly string[] {
+export function knownPmAddresses(config: NodeConfig): readonly string[] {
   const { dataDir, manager, pm } = config;
-  const own = manager ? [ownManagerAddress(config)] : [];
-  return [...new Set([...own, ...managerAddresses(knownNodes(dataDir)), ...pm])];
+  const localAddresses = manager ? [ownManagerAddress(config)] : [];
+  return [...new Set([...localAddresses, ...managerAddresses(readKnownNodes(dataDir)), ...pm])];
 }
 
 /** The `pm` setting of a member, with `address` in front. Old entries are dropped beyond `SEEDS_MAX`. */
-export function seedsWith(address: string, { settings }: MachineFiles): readonly string[] {
-  const pm: unknown = existsSync(settings) ? parseDocument(readFileSync(settings, 'utf8')).toJS()?.pm : [];
+export function prependSeed(address: string, { configFile }: NodePaths): readonly string[] {
+  const pm: unknown = existsSync(configFile)
+    ? parseDocument(readFileSync(configFile, 'utf8')).toJS()?.pm
+    : [];
   const known = [pm ?? []].flat().flatMap((entry) => String(entry).split(','));
   return [...new Set([address, ...known.map((entry) => entry.trim())])].slice(0, SEEDS_MAX);
 }
@@ -126,24 +128,24 @@ const LOCAL_ADDRESS_FILE = 'local-address';
  */
 export function withCurrentAddress(config: NodeConfig): NodeConfig {
   const { dataDir, host, advertiseHost, machine, pm } = config;
-  if (advertiseHost === undefined || !wasLocal(config, advertiseHost)) return config;
-  const nodes = knownNodes(dataDir);
+  if (advertiseHost === undefined || !wasLocalAddress(config, advertiseHost)) return config;
+  const nodes = readKnownNodes(dataDir);
   const peers = [...pm.map((seed) => seed.replace(/^\[|\]?:\d+$/g, '')), ...nodes.map((node) => node.host)];
   // Without a network a single node still serves its own machine. In a cluster, loopback would mislead the peers once the network is up.
   const offline = nodes.length > 1 ? advertiseHost : '127.0.0.1';
-  const address = isWildcard(host) ? (ownCurrentAddress(advertiseHost, peers) ?? offline) : host;
+  const address = isWildcard(host) ? (currentLocalAddress(advertiseHost, peers) ?? offline) : host;
   return { ...config, advertiseHost: address, machine: machine === advertiseHost ? address : machine };
 }
 
 /** To be called at each start of a node. Returns the configuration to run with, and adds to `notes` what the log should say about it. */
 export async function detectAddress(config: NodeConfig, notes: string[]): Promise<NodeConfig> {
   const { dataDir, advertiseHost } = config;
-  const isMachine = existsSync(machineFiles(dataDir).own);
-  if (!isMachine || advertiseHost === undefined || isIP(advertiseHost) === 0) return config;
-  const isLocal = ownCurrentAddress(advertiseHost, []) === advertiseHost;
-  if (isLocal && recordedAddress(dataDir) !== advertiseHost) {
+  const isManagedNode = existsSync(nodePaths(dataDir).nodePem);
+  if (!isManagedNode || advertiseHost === undefined || isIP(advertiseHost) === 0) return config;
+  const isLocal = currentLocalAddress(advertiseHost, []) === advertiseHost;
+  if (isLocal && readRecordedAddress(dataDir) !== advertiseHost) {
     // A full disk must not keep the node from starting; the next start tries again.
-    await writePrivately({ path: join(dataDir, LOCAL_ADDRESS_FILE), text: `${advertiseHost}\n` }).catch(
+    await writePrivateFile({ path: join(dataDir, LOCAL_ADDRESS_FILE), text: `${advertiseHost}\n` }).catch(
       () => {},
     );
   }
@@ -160,22 +162,22 @@ export async function detectAddress(config: NodeConfig, notes: string[]): Promis
 }
 
 /** Earlier versions recorded nothing, but `talus init` took the address from an interface, and made it the only entry of `pm`. */
-function wasLocal({ dataDir, machine, pm, managerPort }: NodeConfig, address: string): boolean {
+function wasLocalAddress({ dataDir, machine, pm, managerPort }: NodeConfig, address: string): boolean {
   if (isIP(address) === 0) return false;
-  const recorded = recordedAddress(dataDir);
+  const recorded = readRecordedAddress(dataDir);
   if (recorded !== undefined) return recorded === address;
   return machine === address && pm.join() === hostPort(address, managerPort);
 }
 
-function recordedAddress(folder: string): string | undefined {
-  const path = join(folder, LOCAL_ADDRESS_FILE);
+function readRecordedAddress(directory: string): string | undefined {
+  const path = join(directory, LOCAL_ADDRESS_FILE);
   return isReadable(path) ? readFileSync(path, 'utf8').trim() : undefined;
 }
 
 /** The nodes in this node's copy of the topology, as last written whole. Empty before it has joined. */
-function knownNodes(folder: string): readonly NodeInfo[] {
+function readKnownNodes(directory: string): readonly NodeInfo[] {
   try {
-    return (JSON.parse(readFileSync(join(folder, TOPOLOGY_FILE), 'utf8')) as Topology).nodes;
+    return (JSON.parse(readFileSync(join(directory, TOPOLOGY_FILE), 'utf8')) as Topology).nodes;
   } catch {
     return [];
   }

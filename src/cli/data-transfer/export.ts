@@ -4,12 +4,12 @@
 import { open, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { Command } from 'commander';
-import { filledPath } from '../../runtime/config-parsing.js';
+import { expandPath } from '../../runtime/config-parsing.js';
 import { silentLog } from '../../runtime/env.js';
 import { systemEnv } from '../../runtime/system-env.js';
-import { syncFolder } from '../../util/sync-directory.js';
+import { syncDirectory } from '../../util/sync-directory.js';
 import { ProgressLine } from '../common/progress-line.js';
-import { DEFAULT_NODE, type TlsOptions, targetAddress } from './import.js';
+import { DEFAULT_NODE_ADDRESS, type TlsOptions, targetAddress } from './import.js';
 
 interface Options extends TlsOptions {
   readonly rdb: string;
@@ -26,23 +26,23 @@ export function registerExport(program: Command): void {
     .option(
       '--from <host:port>',
       'any node; a redis:// or rediss:// address may name a user, too',
-      DEFAULT_NODE,
+      DEFAULT_NODE_ADDRESS,
     )
     .option('--password-file <file>', "file that holds the table's password")
     .option('--table <name>', 'which table (default: database 0)')
     .option('--tls-ca-file <file>', 'PEM certificate of the authority, for rediss://')
     .option('--tls-cert-file <file>', 'PEM certificate to show to a server that wants one of its clients')
     .option('--tls-key-file <file>', 'its key')
-    .action(run);
+    .action(runExport);
 }
 
-async function run(options: Options): Promise<void> {
-  const { SteadyClient } = await import('../../import-export/client/reconnecting-client.js');
+async function runExport(options: Options): Promise<void> {
+  const { ReconnectingClient } = await import('../../import-export/client/reconnecting-client.js');
   const { rdb, from, passwordFile, table } = options;
   const address = { ...targetAddress(from, options, passwordFile, table), database: table ?? '0' };
-  const client = await SteadyClient.open(address);
+  const client = await ReconnectingClient.open(address);
   try {
-    const keys = await writeFile(filledPath(rdb), client);
+    const keys = await writeRdbFile(expandPath(rdb), client);
     process.stdout.write(`${keys} keys written to ${rdb}\n`);
   } finally {
     client.close();
@@ -50,36 +50,36 @@ async function run(options: Options): Promise<void> {
 }
 
 /** Writes under another name first: an older file stays until the new one is complete on the disk. */
-async function writeFile(
+async function writeRdbFile(
   path: string,
-  asker: import('../../import-export/client/command-runner.js').Asker,
+  runner: import('../../import-export/client/command-runner.js').CommandRunner,
 ): Promise<number> {
-  const [{ exportedFile }, { Spool }] = await Promise.all([
+  const [{ exportRdb }, { Spool }] = await Promise.all([
     import('../../import-export/export/table-export.js'),
     import('../../import-export/export/spool.js'),
   ]);
   const env = systemEnv(silentLog);
-  const line = new ProgressLine(env);
-  const unfinished = `${path}.${process.pid}.tmp`;
-  const spool = new Spool(`${unfinished}.value`);
-  const file = await open(unfinished, 'wx');
+  const progressLine = new ProgressLine(env);
+  const temporaryPath = `${path}.${process.pid}.tmp`;
+  const spool = new Spool(`${temporaryPath}.value`);
+  const file = await open(temporaryPath, 'wx');
   let keys = 0;
-  const wrote = (): void => {
+  const onKeyExported = (): void => {
     keys += 1;
-    line.show(() => `${keys} keys written`);
+    progressLine.update(() => `${keys} keys written`);
   };
   try {
-    for await (const bytes of exportedFile({ asker, env, spool, wrote })) await file.writeFile(bytes);
+    for await (const bytes of exportRdb({ runner, env, spool, onKeyExported })) await file.writeFile(bytes);
     await file.sync();
     await file.close();
-    await rename(unfinished, path);
-    await syncFolder(dirname(path));
+    await rename(temporaryPath, path);
+    await syncDirectory(dirname(path));
   } catch (error) {
     await file.close().catch(() => {});
-    await rm(unfinished, { force: true });
+    await rm(temporaryPath, { force: true });
     throw error;
   } finally {
-    line.end();
+    progressLine.clear();
     await spool.close();
   }
   return keys;

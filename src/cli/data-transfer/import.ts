@@ -5,15 +5,15 @@ import { createInterface } from 'node:readline';
 import { createSecureContext } from 'node:tls';
 import type { Command } from 'commander';
 import {
+  formatAddress,
   isServerUrl,
   parseAddress,
   type ServerAddress,
-  shown,
 } from '../../import-export/client/server-address.js';
-import type { Import, ImportOptions } from '../../import-export/import/importer.js';
+import type { Importer, ImportOptions } from '../../import-export/import/importer.js';
 import type { LiveProgress } from '../../import-export/import/live-import.js';
-import type { Loader } from '../../import-export/import/rdb-loader.js';
-import { filledPath, readPemFile, readSecretFile } from '../../runtime/config-parsing.js';
+import type { RdbLoader } from '../../import-export/import/rdb-loader.js';
+import { expandPath, readPemFile, readSecretFile } from '../../runtime/config-parsing.js';
 import { silentLog } from '../../runtime/env.js';
 import { systemEnv } from '../../runtime/system-env.js';
 import { ProgressLine } from '../common/progress-line.js';
@@ -37,7 +37,7 @@ export interface TlsOptions {
   readonly tlsKeyFile?: string;
 }
 
-export const DEFAULT_NODE = '127.0.0.1:9221';
+export const DEFAULT_NODE_ADDRESS = '127.0.0.1:9221';
 
 export function registerImport(program: Command): void {
   program
@@ -48,7 +48,7 @@ export function registerImport(program: Command): void {
     .option(
       '--to <host:port>',
       'any node; a redis:// or rediss:// address may name a user, too',
-      DEFAULT_NODE,
+      DEFAULT_NODE_ADDRESS,
     )
     .option('--to-password-file <file>', "file that holds the table's password")
     .option('--table <name>', 'the table that it goes into (default: database 0)')
@@ -64,23 +64,26 @@ export function registerImport(program: Command): void {
     .option('--tls-ca-file <file>', 'PEM certificate of the authority, for rediss://')
     .option('--tls-cert-file <file>', 'PEM certificate to show to a server that wants one of its clients')
     .option('--tls-key-file <file>', 'its key')
-    .action(run);
+    .action(runImport);
 }
 
-async function run(source: string, options: Options): Promise<void> {
+async function runImport(source: string, options: Options): Promise<void> {
   const env = systemEnv(silentLog);
-  const line = new ProgressLine(env);
+  const progressLine = new ProgressLine(env);
   if (options.allDatabases && options.table !== undefined)
     throw new Error('--all-databases goes into databases by number: leave out --table');
-  const { Import } = await import('../../import-export/import/importer.js');
+  const { Importer } = await import('../../import-export/import/importer.js');
   const from = isServerUrl(source) ? sourceAddress(source, options) : undefined;
-  const copy = await Import.begin(importOptions(options, from), { env, say: (text) => line.say(text) });
+  const importer = await Importer.open(importOptions(options, from), {
+    env,
+    report: (text) => progressLine.print(text),
+  });
   try {
-    if (from === undefined) await copyFile(copy, filledPath(source), line);
-    else await copyLive(copy, from, options, line);
+    if (from === undefined) await importFile(importer, expandPath(source), progressLine);
+    else await importLive(importer, from, options, progressLine);
   } finally {
-    line.end();
-    copy.close();
+    progressLine.clear();
+    importer.close();
   }
 }
 
@@ -98,13 +101,14 @@ function withCredentials(address: ServerAddress, files: TlsOptions, passwordFile
 
 function importOptions(options: Options, from: ServerAddress | undefined): ImportOptions {
   const { table = '0', allDatabases, merge = false, skipModules = false } = options;
-  const number = Number(from?.database ?? 0);
-  if (!Number.isSafeInteger(number) || number < 0)
+  const sourceDatabase = Number(from?.database ?? 0);
+  if (!Number.isSafeInteger(sourceDatabase) || sourceDatabase < 0)
     throw new Error(`${JSON.stringify(from?.database)} is no database of a Redis, expected a number`);
   return {
     to: targetAddress(options.to, options, options.toPasswordFile, options.table),
-    tableOf: (database) => (allDatabases ? String(database) : database === number ? table : undefined),
-    firstTable: allDatabases ? String(number) : table,
+    tableOf: (database) =>
+      allDatabases ? String(database) : database === sourceDatabase ? table : undefined,
+    firstTable: allDatabases ? String(sourceDatabase) : table,
     mayMerge: merge,
     skipsModules: skipModules,
     isLive: from !== undefined,
@@ -135,88 +139,92 @@ export function targetAddress(
 ): ServerAddress {
   const address = withCredentials(parseAddress(to), options, passwordFile);
   if (passwordFile === undefined) return address;
-  const owner = table === undefined || /^\d+$/.test(table) ? undefined : table;
-  return { ...address, user: address.user ?? owner };
+  const tableUser = table === undefined || /^\d+$/.test(table) ? undefined : table;
+  return { ...address, user: address.user ?? tableUser };
 }
 
-async function copyFile(copy: Import, path: string, line: ProgressLine): Promise<void> {
-  const loaded = await copy.loadFile(path, (share) => line.show(() => share));
-  await copy.finish();
-  line.end();
-  process.stdout.write(`${sumOf(loaded)}\n`);
+async function importFile(importer: Importer, path: string, progressLine: ProgressLine): Promise<void> {
+  const loaded = await importer.loadFile(path, (progress) => progressLine.update(() => progress));
+  await importer.finish();
+  progressLine.clear();
+  process.stdout.write(`${formatSummary(loaded)}\n`);
 }
 
-function sumOf({ keys, keysElsewhere, keysSkipped }: Loader): string {
-  const left = [
-    keysElsewhere > 0 ? `${keysElsewhere} of other databases left out (--all-databases takes them)` : '',
+function formatSummary({ keys, keysInOtherDatabases, keysSkipped }: RdbLoader): string {
+  const skipped = [
+    keysInOtherDatabases > 0
+      ? `${keysInOtherDatabases} of other databases left out (--all-databases takes them)`
+      : '',
     keysSkipped > 0 ? `${keysSkipped} of kinds that Talus has not left out` : '',
   ].filter((part) => part !== '');
-  return [`${keys} keys copied`, ...left].join(', ');
+  return [`${keys} keys copied`, ...skipped].join(', ');
 }
 
-async function copyLive(
-  copy: Import,
+async function importLive(
+  importer: Importer,
   from: ServerAddress,
   options: Options,
-  line: ProgressLine,
+  progressLine: ProgressLine,
 ): Promise<void> {
-  const [{ LiveCopy }, { clusterMasters }] = await Promise.all([
+  const [{ LiveImport }, { discoverClusterMasters }] = await Promise.all([
     import('../../import-export/import/live-import.js'),
     import('../../import-export/source/cluster-masters.js'),
   ]);
   const masters = options.cluster
-    ? await clusterMasters(from)
+    ? await discoverClusterMasters(from)
     : [{ address: { ...from, database: undefined }, owns: () => true }];
-  const live = new LiveCopy(copy, masters, options.cutOver === true, (progress) =>
-    line.show(() => sentenceOf(progress)),
+  const live = new LiveImport(importer, masters, options.cutOver === true, (progress) =>
+    progressLine.update(() => formatProgress(progress)),
   );
-  line.say(`copying ${masters.map(({ address }) => shown(address)).join(', ')}; ${howToEnd(options)}`);
+  progressLine.print(
+    `copying ${masters.map(({ address }) => formatAddress(address)).join(', ')}; ${stopInstructions(options)}`,
+  );
   // A copy that ends by itself may run in the background, where reading from the terminal would stop it.
-  const release = onRequest(options.cutOver !== true, () => {
-    void live.stop().then((isEnding) => {
-      if (isEnding) return line.say('ending: what the source has done until now still comes');
-      line.end();
-      process.stderr.write(`talus: stopped before all data had come; ${copy.describeLeftovers()}\n`);
+  const removeListeners = onStopRequest(options.cutOver !== true, () => {
+    void live.stop().then((isStopping) => {
+      if (isStopping) return progressLine.print('ending: what the source has done until now still comes');
+      progressLine.clear();
+      process.stderr.write(`talus: stopped before all data had come; ${importer.describeLeftovers()}\n`);
       process.exit(1);
     });
   });
   try {
-    const ends = await live.run();
-    line.end();
+    const summaries = await live.run();
+    progressLine.clear();
     process.stdout.write(
-      `${[...ends, `${live.progress.keys} keys came first, then every change`].join('\n')}\n`,
+      `${[...summaries, `${live.progress.keys} keys came first, then every change`].join('\n')}\n`,
     );
   } finally {
-    release();
+    removeListeners();
   }
 }
 
-function howToEnd({ cutOver }: Options): string {
+function stopInstructions({ cutOver }: Options): string {
   return cutOver
     ? 'it ends when nobody changes anything there any more'
     : 'Ctrl-C or Enter ends it when clients have left there';
 }
 
-function sentenceOf({ isFollowing, keys, bytes, lagBytes, lagSeconds }: LiveProgress): string {
-  const come = `${keys} keys, ${(bytes / 1e6).toFixed(1)} MB`;
-  return isFollowing
-    ? `${come}; behind by ${lagBytes} bytes, ${lagSeconds.toFixed(0)} s`
-    : `${come}; loading`;
+function formatProgress({ isStreaming, keys, bytes, lagBytes, lagSeconds }: LiveProgress): string {
+  const received = `${keys} keys, ${(bytes / 1e6).toFixed(1)} MB`;
+  return isStreaming
+    ? `${received}; behind by ${lagBytes} bytes, ${lagSeconds.toFixed(0)} s`
+    : `${received}; loading`;
 }
 
 /** Calls `run` at the first Ctrl-C or typed line. Another Ctrl-C ends the process. */
-function onRequest(readsLines: boolean, run: () => void): () => void {
-  let isAsked = false;
-  const ask = (): void => {
-    if (!isAsked) run();
-    isAsked = true;
+function onStopRequest(readsStdin: boolean, callback: () => void): () => void {
+  let isRequested = false;
+  const requestStop = (): void => {
+    if (!isRequested) callback();
+    isRequested = true;
   };
-  process.once('SIGINT', ask);
-  process.once('SIGTERM', ask);
-  const lines = readsLines ? createInterface({ input: process.stdin }).once('line', ask) : undefined;
+  process.once('SIGINT', requestStop);
+  process.once('SIGTERM', requestStop);
+  const lines = readsStdin ? createInterface({ input: process.stdin }).once('line', requestStop) : undefined;
   return () => {
-    process.off('SIGINT', ask).off('SIGTERM', ask);
+    process.off('SIGINT', requestStop).off('SIGTERM', requestStop);
     lines?.close();
-    if (readsLines) process.stdin.destroy();
+    if (readsStdin) process.stdin.destroy();
   };
 }

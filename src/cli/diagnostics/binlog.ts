@@ -22,32 +22,32 @@ export function registerBinlog(program: Command): void {
     .option('--from <index>', 'entries from this index on, and nothing else', integerOption('from', 1))
     .option('--json', 'one JSON object a line')
     .action(async (dir: string, { replica, from, json }: DumpOptions) => {
-      const { dumpBinlog, textOfLine } = await import('../../node/disk/binlog-tool.js');
+      const { dumpBinlog, formatDumpLine } = await import('../../node/disk/binlog-tool.js');
       const filter = { ...(replica && { replicaId: replica }), ...(from && { from }) };
-      const found = await dumpBinlog(dir, filter, (line) => {
-        process.stdout.write(`${json ? JSON.stringify(line) : textOfLine(line)}\n`);
+      const inspection = await dumpBinlog(dir, filter, (line) => {
+        process.stdout.write(`${json ? JSON.stringify(line) : formatDumpLine(line)}\n`);
       });
-      for (const place of found.damage) process.stderr.write(`damage: ${place}\n`);
+      for (const location of inspection.corruption) process.stderr.write(`damage: ${location}\n`);
     });
   binlog
     .command('verify <dir>')
     .description('look for damage; exit code 1 if there is any')
     .action(async (dir: string) => {
       const { verifyBinlog } = await import('../../node/disk/binlog-tool.js');
-      const found = await verifyBinlog(dir);
-      process.stdout.write(`${verdictOf(found)}\n`);
-      if (found.damage.length > 0) process.exitCode = 1;
+      const inspection = await verifyBinlog(dir);
+      process.stdout.write(`${formatInspection(inspection)}\n`);
+      if (inspection.corruption.length > 0) process.exitCode = 1;
     });
 }
 
-function verdictOf({ damage, tornBytes, ...found }: Inspection): string {
-  const lines = damage.map((place) => `damage: ${place}`);
+function formatInspection({ corruption, tornBytes, ...inspection }: Inspection): string {
+  const lines = corruption.map((location) => `damage: ${location}`);
   if (tornBytes > 0)
     lines.push(
       `the last batch is not whole (${tornBytes} bytes): being written, or torn by a crash, which is no damage`,
     );
-  const sizes = `${found.segments} segments, ${found.bytes} bytes, ${found.frames} frames, ${found.replicas} replicas`;
-  const places = damage.length === 1 ? '1 damaged place' : `${damage.length} damaged places`;
-  lines.push(`${sizes}: ${damage.length === 0 ? 'whole' : places}`);
+  const totals = `${inspection.segments} segments, ${inspection.bytes} bytes, ${inspection.frames} frames, ${inspection.replicas} replicas`;
+  const problemCount = corruption.length === 1 ? '1 damaged place' : `${corruption.length} damaged places`;
+  lines.push(`${totals}: ${corruption.length === 0 ? 'whole' : problemCount}`);
   return lines.join('\n');
 }

@@ -30,43 +30,49 @@ export interface NodeProbe {
 }
 
 /** A larger difference of clocks is reported: clients send absolute expiries. HTTP has whole seconds only. */
-const CLOCK_MS_MAX = 2000;
+const CLOCK_SKEW_MS_MAX = 2000;
 
 /** How to name the node in a command: by its name, or by its id where other nodes have the same name. */
-export function wordFor({ nodeId, name }: AdminNode, all: readonly AdminNode[]): string {
-  return all.some((other) => other.name === name && other.nodeId !== nodeId) ? `id:${nodeId}` : name;
+export function nodeSelector({ nodeId, name }: AdminNode, nodes: readonly AdminNode[]): string {
+  return nodes.some((other) => other.name === name && other.nodeId !== nodeId) ? `id:${nodeId}` : name;
 }
 
-/** `hasStuckSlots`: some slots have no majority, and nothing can be replaced before that is repaired. `word`: how to name the node in a command. */
-export function findingsOf(
+/** `hasSlotsWithoutQuorum`: some slots have no majority, and nothing can be replaced before that is repaired. `word`: how to name the node in a command. */
+export function nodeFindings(
   node: AdminNode,
   { ports, http }: NodeProbe,
-  hasStuckSlots = false,
-  word = node.name,
+  hasSlotsWithoutQuorum = false,
+  selector = node.name,
 ): readonly Finding[] {
-  const who = `${node.name} (${node.nodeId})`;
+  const label = `${node.name} (${node.nodeId})`;
   const findings: Finding[] = [];
   if (node.disconnected) {
-    findings.push({ kind: 'bad', text: `${who} is running, but cannot reach PM: its log names the address` });
+    findings.push({
+      kind: 'bad',
+      text: `${label} is running, but cannot reach PM: its log names the address`,
+    });
   } else if (!node.alive) {
-    const help = `talus node ${node.slots === 0 ? 'remove' : 'replace'} ${word}`;
-    const ifLost = hasStuckSlots ? 'first recover its slots, as said above' : help;
-    const text = `${who} is down, or does not reach PM: look at its log; if it is lost, ${ifLost}`;
+    const command = `talus node ${node.slots === 0 ? 'remove' : 'replace'} ${selector}`;
+    const remedy = hasSlotsWithoutQuorum ? 'first recover its slots, as said above' : command;
+    const text = `${label} is down, or does not reach PM: look at its log; if it is lost, ${remedy}`;
     return [{ kind: 'bad', text }];
   }
-  for (const [port, why] of Object.entries(ports)) {
-    if (why !== undefined)
-      findings.push({ kind: 'bad', text: `${who}: ${node.host}:${port} can't be reached from here: ${why}` });
+  for (const [port, error] of Object.entries(ports)) {
+    if (error !== undefined)
+      findings.push({
+        kind: 'bad',
+        text: `${label}: ${node.host}:${port} can't be reached from here: ${error}`,
+      });
   }
   for (const reason of http?.reasons ?? [])
-    findings.push({ kind: 'bad', text: `${who} takes no clients: ${reason}` });
-  if (http?.isDiskLow) findings.push({ kind: 'bad', text: `${who}: its disk is nearly full` });
-  for (const text of clockFindings(http)) findings.push({ kind: 'look', text: `${who}: ${text}` });
+    findings.push({ kind: 'bad', text: `${label} takes no clients: ${reason}` });
+  if (http?.isDiskLow) findings.push({ kind: 'bad', text: `${label}: its disk is nearly full` });
+  for (const text of clockFindings(http)) findings.push({ kind: 'look', text: `${label}: ${text}` });
   if (http === undefined) {
-    const text = `${who}: its HTTP port ${node.httpPort} can't be reached from here, so clock and disk were not looked at`;
+    const text = `${label}: its HTTP port ${node.httpPort} can't be reached from here, so clock and disk were not looked at`;
     findings.push({ kind: 'look', text });
   }
-  return findings.length > 0 ? findings : [{ kind: 'ok', text: `${who}: ports, clients, clock, disk` }];
+  return findings.length > 0 ? findings : [{ kind: 'ok', text: `${label}: ports, clients, clock, disk` }];
 }
 
 function clockFindings(http: NodeProbe['http']): readonly string[] {
@@ -79,9 +85,9 @@ function clockFindings(http: NodeProbe['http']): readonly string[] {
       "most machines' clocks, and is being corrected",
     ],
   ] as const;
-  return offsets.flatMap(([what, aheadMs = 0, reference]) => {
-    if (Math.abs(aheadMs) <= CLOCK_MS_MAX) return [];
-    const way = aheadMs > 0 ? 'ahead of' : 'behind';
-    return [`${what} is ${Math.round(Math.abs(aheadMs) / 1000)} s ${way} ${reference}`];
+  return offsets.flatMap(([subject, aheadMs = 0, reference]) => {
+    if (Math.abs(aheadMs) <= CLOCK_SKEW_MS_MAX) return [];
+    const direction = aheadMs > 0 ? 'ahead of' : 'behind';
+    return [`${subject} is ${Math.round(Math.abs(aheadMs) / 1000)} s ${direction} ${reference}`];
   });
 }

@@ -8,37 +8,37 @@ import type { AdminCluster, AdminNode } from '../../rpc/admin/admin-wire.js';
 import { silentLog } from '../../runtime/env.js';
 import { systemEnv } from '../../runtime/system-env.js';
 import { pushAll } from '../../util/lists.js';
-import { addClientOptions, settledCluster, withAdmin } from '../common/admin-client.js';
-import { type Finding, findingsOf, wordFor } from './doctor-findings.js';
-import { probe } from './doctor-probe.js';
+import { addClientOptions, getSettledCluster, withAdminClient } from '../common/admin-client.js';
+import { type Finding, nodeFindings, nodeSelector } from './doctor-findings.js';
+import { probeNode } from './doctor-probe.js';
 import { isStateUnknown } from './status.js';
 
 /** Nodes that are asked at once. */
-const ASKED_MAX = 32;
-const MARKS = { bad: 'BAD ', look: 'LOOK', ok: 'ok  ' } as const;
+const CONCURRENT_PROBES_MAX = 32;
+const LABELS = { bad: 'BAD ', look: 'LOOK', ok: 'ok  ' } as const;
 
 export function registerDoctor(program: Command): void {
   addClientOptions(program.command('doctor').description('look for what goes wrong most, as seen from here'))
     .option('--json', 'one JSON document')
-    .action(examine);
+    .action(runChecks);
 }
 
-async function examine(options: Readonly<Record<string, unknown>>): Promise<void> {
-  const cluster = await withAdmin(options, settledCluster);
-  const findings = [...generalOf(cluster)];
-  for (let at = 0; at < cluster.nodes.length; at += ASKED_MAX) {
-    const nodes = cluster.nodes.slice(at, at + ASKED_MAX);
-    const asked = nodes.map((node) => examineNode(node, cluster));
-    pushAll(findings, (await Promise.all(asked)).flat());
+async function runChecks(options: Readonly<Record<string, unknown>>): Promise<void> {
+  const cluster = await withAdminClient(options, getSettledCluster);
+  const findings = [...clusterFindings(cluster)];
+  for (let at = 0; at < cluster.nodes.length; at += CONCURRENT_PROBES_MAX) {
+    const nodes = cluster.nodes.slice(at, at + CONCURRENT_PROBES_MAX);
+    const checks = nodes.map((node) => checkNode(node, cluster));
+    pushAll(findings, (await Promise.all(checks)).flat());
   }
   const text = options.json
     ? JSON.stringify(findings)
-    : findings.map((finding) => `${MARKS[finding.kind]}  ${finding.text}`).join('\n');
+    : findings.map((finding) => `${LABELS[finding.kind]}  ${finding.text}`).join('\n');
   process.stdout.write(`${text}\n`);
   if (findings.some(({ kind }) => kind === 'bad')) process.exitCode = 1;
 }
 
-function generalOf({ risks = [] }: AdminCluster): readonly Finding[] {
+function clusterFindings({ risks = [] }: AdminCluster): readonly Finding[] {
   // A cluster on a single machine may be what the operator wants.
   const atRisk = risks.map(
     ({ kind, text }): Finding => ({ kind: kind === 'few-machines' ? 'look' : 'bad', text }),
@@ -46,10 +46,15 @@ function generalOf({ risks = [] }: AdminCluster): readonly Finding[] {
   return atRisk.length > 0 ? atRisk : [{ kind: 'ok', text: 'PM answers, and every slot has its copies' }];
 }
 
-async function examineNode(known: AdminNode, cluster: AdminCluster): Promise<readonly Finding[]> {
+async function checkNode(reported: AdminNode, cluster: AdminCluster): Promise<readonly Finding[]> {
   const { nodes, tables } = cluster;
   // Without reports from the leading manager, only the probes can tell whether a node is running.
-  const node = isStateUnknown(cluster) ? { ...known, alive: true } : known;
-  const hasStuckSlots = tables.some(({ slotList }) => slotList.some((slot) => slot.isRecoverable));
-  return findingsOf(node, await probe(node, systemEnv(silentLog)), hasStuckSlots, wordFor(node, nodes));
+  const node = isStateUnknown(cluster) ? { ...reported, alive: true } : reported;
+  const hasSlotsWithoutQuorum = tables.some(({ slotList }) => slotList.some((slot) => slot.isRecoverable));
+  return nodeFindings(
+    node,
+    await probeNode(node, systemEnv(silentLog)),
+    hasSlotsWithoutQuorum,
+    nodeSelector(node, nodes),
+  );
 }

@@ -12,7 +12,13 @@ import type {
 } from '../../rpc/admin/admin-wire.js';
 import { pause, silentLog } from '../../runtime/env.js';
 import { systemEnv } from '../../runtime/system-env.js';
-import { addClientOptions, many, settledCluster, textTable, withAdmin } from '../common/admin-client.js';
+import {
+  addClientOptions,
+  formatCount,
+  formatTable,
+  getSettledCluster,
+  withAdminClient,
+} from '../common/admin-client.js';
 
 interface StatusOptions extends Readonly<Record<string, unknown>> {
   readonly json?: boolean;
@@ -27,22 +33,22 @@ export function registerStatus(program: Command): void {
   addClientOptions(command)
     .option('--json', 'one JSON document')
     .option('--watch', 'again every second, until interrupted')
-    .action((options: StatusOptions) => withAdmin(options, (client) => show(client, options)));
+    .action((options: StatusOptions) => withAdminClient(options, (client) => printStatus(client, options)));
 }
 
-async function show(client: AdminClient, options: StatusOptions): Promise<void> {
+async function printStatus(client: AdminClient, options: StatusOptions): Promise<void> {
   const env = systemEnv(silentLog);
   do {
-    const text = await settledCluster(client).then(
-      (cluster) => (options.json ? JSON.stringify(statusJson(cluster)) : statusText(cluster)),
+    const text = await getSettledCluster(client).then(
+      (cluster) => (options.json ? JSON.stringify(statusJson(cluster)) : formatStatus(cluster)),
       (error: unknown) => {
         // With --watch the command goes on, to show when PM is back.
         if (!options.watch) throw error;
         return error instanceof Error ? error.message : String(error);
       },
     );
-    const isScreen = options.watch && !options.json && process.stdout.isTTY;
-    process.stdout.write(`${isScreen ? CLEAR_SCREEN : ''}${text}\n`);
+    const clearsScreen = options.watch && !options.json && process.stdout.isTTY;
+    process.stdout.write(`${clearsScreen ? CLEAR_SCREEN : ''}${text}\n`);
     if (options.watch) await pause(env, WATCH_MS);
   } while (options.watch);
 }
@@ -82,17 +88,17 @@ export function nodeJson(node: AdminNode): object {
   };
 }
 
-export function stateOf({ alive, disconnected, draining }: AdminNode): string {
+export function formatNodeState({ alive, disconnected, draining }: AdminNode): string {
   if (!alive) return disconnected ? 'disconnected' : 'down';
   return draining ? 'draining' : 'alive';
 }
 
 /** The node's version; earlier ones don't report it. */
-export function versionOf({ alive, version }: AdminNode): string {
+export function formatNodeVersion({ alive, version }: AdminNode): string {
   return version || (alive ? 'earlier' : '-');
 }
 
-function certificateEndOf({ certificateEndsMs }: AdminNode): string {
+function formatCertificateExpiry({ certificateEndsMs }: AdminNode): string {
   return certificateEndsMs ? new Date(certificateEndsMs).toISOString().slice(0, 'yyyy-mm-dd'.length) : '-';
 }
 
@@ -105,18 +111,18 @@ export function tableJson(table: AdminTable): object {
     replicas: table.replicas,
     replicasWanted: table.replicasWanted || table.replicas,
     by: table.byRange ? 'range' : 'hash',
-    mode: plainName(table.mode),
+    mode: formatEnumName(table.mode),
     passwordProtected: table.passwordProtected,
     olderPasswordValid: table.olderPasswordValid,
   };
 }
 
 /** `3 replicas`; `1 of 3 replicas` while there are too few machines. */
-export function replicasText({ replicas, replicasWanted = 0 }: AdminTable): string {
+export function formatReplicaCount({ replicas, replicasWanted = 0 }: AdminTable): string {
   return `${replicas}${replicasWanted > replicas ? ` of ${replicasWanted}` : ''} replicas`;
 }
 
-export function plainName(wireName: string): string {
+export function formatEnumName(wireName: string): string {
   return wireName.replace(/^(TABLE_MODE|REPLICA_ROLE)_/, '').toLowerCase();
 }
 
@@ -124,13 +130,28 @@ function slotJson(slot: AdminSlot): object {
   const { groupId, leaderNodeId, term, lastIndex, commitIndex, appliedIndex } = slot;
   const replicas = slot.replicas.map(({ unreachable, lagMs, ...replica }) => ({
     ...replica,
-    role: plainName(replica.role),
+    role: formatEnumName(replica.role),
     ...(unreachable && { unreachable }),
     ...(lagMs && { lagMs }),
   }));
-  const { wishedNodeIds, voterNodeIds, learnerNodeIds, joint, asWished, missingNodeIds = [] } = slot;
+  const {
+    wishedNodeIds: desiredNodeIds,
+    voterNodeIds,
+    learnerNodeIds,
+    joint,
+    asWished: asDesired,
+    missingNodeIds = [],
+  } = slot;
   const full = slot.full ? { full: slot.full } : {};
-  const members = { wishedNodeIds, voterNodeIds, learnerNodeIds, joint, asWished, missingNodeIds, ...full };
+  const members = {
+    wishedNodeIds: desiredNodeIds,
+    voterNodeIds,
+    learnerNodeIds,
+    joint,
+    asWished: asDesired,
+    missingNodeIds,
+    ...full,
+  };
   const { keysOf, isRecoverable = false } = slot;
   return {
     ...{ slot: slot.slot, groupId, leaderNodeId, term, lastIndex, commitIndex, appliedIndex, replicas },
@@ -146,14 +167,14 @@ export function isStateUnknown({ risks = [] }: AdminCluster): boolean {
 }
 
 /** Begins with what is at risk, as that matters most. */
-export function statusText(cluster: AdminCluster): string {
+export function formatStatus(cluster: AdminCluster): string {
   const risks = (cluster.risks ?? []).map(({ text }) => `  ${text}`);
   const pm = cluster.pmVersion ? `  PM ${cluster.pmVersion}` : '';
-  const head = `cluster ${cluster.clusterId}  epoch ${cluster.epoch}${pm}`;
-  const first = risks.length === 0 ? [] : [['AT RISK', ...risks].join('\n')];
-  if (isStateUnknown(cluster)) return [...first, head].join('\n\n');
+  const header = `cluster ${cluster.clusterId}  epoch ${cluster.epoch}${pm}`;
+  const riskSection = risks.length === 0 ? [] : [['AT RISK', ...risks].join('\n')];
+  if (isStateUnknown(cluster)) return [...riskSection, header].join('\n\n');
   const hasTls = cluster.nodes.some(({ certificateEndsMs }) => certificateEndsMs);
-  const nodes = textTable(
+  const nodes = formatTable(
     [
       'NODE',
       'NAME',
@@ -175,27 +196,29 @@ export function statusText(cluster: AdminCluster): string {
       node.peerPort,
       node.httpPort,
       node.pid === 0 ? '-' : node.pid,
-      stateOf(node),
+      formatNodeState(node),
       node.leaders,
-      versionOf(node),
-      ...(hasTls ? [certificateEndOf(node)] : []),
+      formatNodeVersion(node),
+      ...(hasTls ? [formatCertificateExpiry(node)] : []),
     ]),
   );
-  return [...first, head, nodes, ...cluster.tables.map(tableText)].join('\n\n');
+  return [...riskSection, header, nodes, ...cluster.tables.map(formatTableStatus)].join('\n\n');
 }
 
-function tableText(table: AdminTable): string {
+function formatTableStatus(table: AdminTable): string {
   const leaderless = table.slotList.filter((slot) => slot.leaderNodeId === 0).length;
-  const led = leaderless === 0 ? 'every slot has a leader' : `${leaderless} slots without a leader`;
+  const leaderSummary = leaderless === 0 ? 'every slot has a leader' : `${leaderless} slots without a leader`;
   const changing = table.slotList.filter((slot) => slot.leaderNodeId !== 0 && !slot.asWished).length;
-  const short = table.slotList.filter(({ missingNodeIds = [] }) => missingNodeIds.length > 0).length;
+  const underReplicated = table.slotList.filter(
+    ({ missingNodeIds = [] }) => missingNodeIds.length > 0,
+  ).length;
   const states = [
     changing > 0 && `${changing} slots change members`,
-    short > 0 && `${short} slots lack copies`,
-    isSingle(table) && 'a single copy, as asked',
+    underReplicated > 0 && `${underReplicated} slots lack copies`,
+    isUnreplicated(table) && 'a single copy, as asked',
   ];
-  const health = [led, ...states.filter(Boolean)].join('  ');
-  const head = `table ${table.name}  ${many(table.slots, 'slot')} x ${replicasText(table)}  ${plainName(table.mode)}  ${health}`;
+  const health = [leaderSummary, ...states.filter(Boolean)].join('  ');
+  const header = `table ${table.name}  ${formatCount(table.slots, 'slot')} x ${formatReplicaCount(table)}  ${formatEnumName(table.mode)}  ${health}`;
   const rows = table.slotList.map((slot) => [
     slot.slot,
     slot.keysOf ?? `${slot.firstHashSlot}-${slot.lastHashSlot}`,
@@ -204,9 +227,9 @@ function tableText(table: AdminTable): string {
     slot.lastIndex,
     slot.commitIndex,
     slot.appliedIndex,
-    slot.replicas.map((replica) => replicaText(replica, slot)).join(' '),
+    slot.replicas.map((replica) => formatReplica(replica, slot)).join(' '),
   ]);
-  const slots = textTable(
+  const slots = formatTable(
     [
       'SLOT',
       table.byRange ? 'KEYS' : 'HASH SLOTS',
@@ -219,21 +242,21 @@ function tableText(table: AdminTable): string {
     ],
     rows,
   );
-  return [head, slots, ...fullLines(table), ...damageLines(table)].join('\n');
+  return [header, slots, ...saturationLines(table), ...corruptionLines(table)].join('\n');
 }
 
-function fullLines(table: AdminTable): readonly string[] {
+function saturationLines(table: AdminTable): readonly string[] {
   return table.slotList.flatMap(({ slot, full = '' }) => (full === '' ? [] : [`slot ${slot} is ${full}`]));
 }
 
-function isSingle({ replicas, replicasWanted = 0 }: AdminTable): boolean {
+function isUnreplicated({ replicas, replicasWanted = 0 }: AdminTable): boolean {
   return replicas === 1 && replicasWanted <= 1;
 }
 
-function damageLines(table: AdminTable): readonly string[] {
+function corruptionLines(table: AdminTable): readonly string[] {
   return table.slotList.flatMap(({ slot, replicas }) =>
-    replicas.flatMap(({ nodeId, damaged }) =>
-      damaged === '' ? [] : [`slot ${slot} on node ${nodeId} is damaged: ${damaged}`],
+    replicas.flatMap(({ nodeId, damaged: corrupt }) =>
+      corrupt === '' ? [] : [`slot ${slot} on node ${nodeId} is damaged: ${corrupt}`],
     ),
   );
 }
@@ -242,14 +265,14 @@ function damageLines(table: AdminTable): readonly string[] {
  * The replica on node 2: `2` is caught up, `2(-17)` is 17 entries behind the leader's commit, `2(-40s)` has been lagging for 40 seconds,
  * `2(unreachable)` is cut off from the leader, `2?` has not reported, `2!` is damaged, `+2` is being added, and `-2` is being removed.
  */
-function replicaText(replica: AdminReplica, slot: AdminSlot): string {
+function formatReplica(replica: AdminReplica, slot: AdminSlot): string {
   const { nodeId } = replica;
   if (replica.damaged !== '') return `${nodeId}!`;
   if (replica.unreachable) return `${nodeId}(unreachable)`;
   if (replica.lagMs) return `${nodeId}(-${Math.floor(replica.lagMs / 1000)}s)`;
   if (replica.role === 'REPLICA_ROLE_UNSPECIFIED') return `${nodeId}?`;
   const behind = slot.commitIndex - replica.lastIndex;
-  const comes = replica.role === 'REPLICA_ROLE_LEARNER';
-  const sign = !slot.wishedNodeIds.includes(nodeId) ? '-' : comes ? '+' : '';
+  const isLearner = replica.role === 'REPLICA_ROLE_LEARNER';
+  const sign = !slot.wishedNodeIds.includes(nodeId) ? '-' : isLearner ? '+' : '';
   return `${sign}${nodeId}${behind > 0 ? `(-${behind})` : ''}`;
 }

@@ -10,10 +10,10 @@ import { systemEnv } from '../../runtime/system-env.js';
 import { quoted } from '../../util/quote.js';
 import {
   addClientOptions,
+  formatTable,
   integerOption,
-  textTable,
-  whenUnavailable,
-  withAdmin,
+  tolerateUnavailable,
+  withAdminClient,
 } from '../common/admin-client.js';
 
 interface TopOptions extends Readonly<Record<string, unknown>> {
@@ -22,45 +22,51 @@ interface TopOptions extends Readonly<Record<string, unknown>> {
   readonly rows: number;
 }
 
-const EVERY_MS = 1000;
+const REFRESH_INTERVAL_MS = 1000;
 const CLEAR_SCREEN = '\x1b[2J\x1b[H';
-const ROWS = 10;
+const DEFAULT_ROWS = 10;
 const MIB = 1024 * 1024;
 
 export function registerTop(program: Command): void {
   const command = program.command('top').description('show the busiest nodes, slots, commands and keys');
   addClientOptions(command)
-    .option('--rows <number>', `at most so many of each (default ${ROWS})`, integerOption('rows', 1), ROWS)
+    .option(
+      '--rows <number>',
+      `at most so many of each (default ${DEFAULT_ROWS})`,
+      integerOption('rows', 1),
+      DEFAULT_ROWS,
+    )
     .option('--once', 'show it once, as it does where the output is no terminal')
     .option('--json', 'one JSON document, once')
-    .action((options: TopOptions) => withAdmin(options, (client) => show(client, options)));
+    .action((options: TopOptions) => withAdminClient(options, (client) => printActivity(client, options)));
 }
 
-async function show(client: AdminClient, { json, once, rows }: TopOptions): Promise<void> {
-  if (json) return void process.stdout.write(`${JSON.stringify(topJson(await client.getActivity(rows)))}\n`);
+async function printActivity(client: AdminClient, { json, once, rows }: TopOptions): Promise<void> {
+  if (json)
+    return void process.stdout.write(`${JSON.stringify(activityJson(await client.getActivity(rows)))}\n`);
   if (once || !process.stdout.isTTY)
-    return void process.stdout.write(`${topText(await client.getActivity(rows))}\n`);
-  for (const env = systemEnv(silentLog); ; await pause(env, EVERY_MS)) {
-    const text = await client.getActivity(rows).then(topText, whenUnavailable);
+    return void process.stdout.write(`${formatActivity(await client.getActivity(rows))}\n`);
+  for (const env = systemEnv(silentLog); ; await pause(env, REFRESH_INTERVAL_MS)) {
+    const text = await client.getActivity(rows).then(formatActivity, tolerateUnavailable);
     process.stdout.write(`${CLEAR_SCREEN}${text}\n`);
   }
 }
 
 /** The document of `--json`. Fields are added, never renamed or removed. */
-function topJson({ keys, ...activity }: AdminActivity): object {
+function activityJson({ keys, ...activity }: AdminActivity): object {
   return {
     ...activity,
     keys: keys.map(({ key, ...rest }) => ({ key: Buffer.from(key).toString('latin1'), ...rest })),
   };
 }
 
-export function topText(activity: AdminActivity): string {
+export function formatActivity(activity: AdminActivity): string {
   const { commandsPerSecond, failedPerSecond, p50Micros, p99Micros, clients } = activity;
-  const failed = failedPerSecond > 0 ? `, ${rate(failedPerSecond)} of them failed` : '';
-  const head = `${rate(commandsPerSecond)} commands/s${failed}  p50 ${millis(p50Micros)} ms  p99 ${millis(p99Micros)} ms  ${clients} clients`;
+  const failed = failedPerSecond > 0 ? `, ${formatRate(failedPerSecond)} of them failed` : '';
+  const header = `${formatRate(commandsPerSecond)} commands/s${failed}  p50 ${formatMillis(p50Micros)} ms  p99 ${formatMillis(p99Micros)} ms  ${clients} clients`;
   const names = new Map(activity.nodes.map(({ nodeId, name }) => [nodeId, name]));
-  const nameOf = (nodeId: number): string => names.get(nodeId) ?? String(nodeId);
-  const nodes = textTable(
+  const nodeName = (nodeId: number): string => names.get(nodeId) ?? String(nodeId);
+  const nodes = formatTable(
     ['NODE', 'NAME', 'COMMANDS/S', 'BUSY %', 'CPU %', 'MEMORY MiB', 'CLIENTS', 'DISK FREE MiB'],
     activity.nodes.map((node) => [
       node.nodeId,
@@ -69,35 +75,35 @@ export function topText(activity: AdminActivity): string {
       ...[Math.round(node.memoryBytes / MIB), node.clients, Math.round(node.diskFreeBytes / MIB)],
     ]),
   );
-  const slots = textTable(
+  const slots = formatTable(
     ['TABLE', 'SLOT', 'LEADER', 'COMMANDS/S'],
     activity.slots.map((slot) => [
       slot.table,
       slot.slot,
-      nameOf(slot.leaderNodeId),
+      nodeName(slot.leaderNodeId),
       Math.round(slot.commandsPerSecond),
     ]),
   );
-  const commands = textTable(
+  const commands = formatTable(
     ['COMMAND', 'COMMANDS/S', 'FAILED/S', 'P50 ms', 'P99 ms'],
     activity.commands.map((command) => [
       command.name,
       ...[Math.round(command.commandsPerSecond), Math.round(command.failedPerSecond)],
-      ...[Number(millis(command.p50Micros)), Number(millis(command.p99Micros))],
+      ...[Number(formatMillis(command.p50Micros)), Number(formatMillis(command.p99Micros))],
     ]),
   );
-  const keys = textTable(
+  const keys = formatTable(
     ['HOT KEY', 'NODE', 'SHARE %'],
     activity.keys.map(({ key, nodeId, perMille }) => [
       quoted(Buffer.from(key)),
-      nameOf(nodeId),
+      nodeName(nodeId),
       percent(perMille),
     ]),
   );
-  return [head, nodes, slots, commands, ...(activity.keys.length > 0 ? [keys] : [])].join('\n\n');
+  return [header, nodes, slots, commands, ...(activity.keys.length > 0 ? [keys] : [])].join('\n\n');
 }
 
-function rate(perSecond: number): string {
+function formatRate(perSecond: number): string {
   return String(Math.round(perSecond));
 }
 
@@ -105,6 +111,6 @@ function percent(perMille: number): number {
   return Math.round(perMille / 10);
 }
 
-function millis(micros: number): string {
+function formatMillis(micros: number): string {
   return (micros / 1000).toFixed(micros < 10_000 ? 2 : 0);
 }

@@ -4,7 +4,7 @@ import type { AdminClient } from '../../rpc/admin/admin-client.js';
 import type { VerifyProblem, VerifyResponse } from '../../rpc/admin/verify-wire.js';
 import { silentLog } from '../../runtime/env.js';
 import { systemEnv } from '../../runtime/system-env.js';
-import { addClientOptions, many, withAdmin } from '../common/admin-client.js';
+import { addClientOptions, formatCount, withAdminClient } from '../common/admin-client.js';
 import { ProgressLine } from '../common/progress-line.js';
 
 /** Exit code 1 is left to failures of the command itself. */
@@ -23,35 +23,36 @@ export function registerVerify(program: Command): void {
 Exit codes: 0 if all replicas are equal, ${EXIT_MISMATCH} if some differed, ${EXIT_INCOMPLETE} if some could not be compared, 1 on any other error.`,
     )
     .action((table: string | undefined, options: Readonly<Record<string, unknown>>) =>
-      withAdmin(options, (client) => verify(client, table ?? '')),
+      withAdminClient(options, (client) => verify(client, table ?? '')),
     );
 }
 
 async function verify(client: AdminClient, table: string): Promise<void> {
-  const line = new ProgressLine(systemEnv(silentLog));
+  const progressLine = new ProgressLine(systemEnv(silentLog));
   const kinds = new Set<VerifyProblem['kind']>();
   try {
     for await (const progress of client.verify(table)) {
       for (const problem of progress.problems) {
-        line.end();
+        progressLine.clear();
         process.stdout.write(`table ${problem.table}, slot ${problem.slot}: ${problem.text}\n`);
         kinds.add(problem.kind);
       }
       if (progress.done) {
-        line.end();
-        return conclude(progress, kinds);
+        progressLine.clear();
+        return printSummary(progress, kinds);
       }
-      line.show(
-        () => `checked ${progress.slotsDone} of ${many(progress.slots, 'slot')}, ${amountOf(progress)}`,
+      progressLine.update(
+        () =>
+          `checked ${progress.slotsDone} of ${formatCount(progress.slots, 'slot')}, ${formatAmount(progress)}`,
       );
     }
   } finally {
-    line.end();
+    progressLine.clear();
   }
   throw new Error('PM ended the check before it was complete: run it again');
 }
 
-function conclude(result: VerifyResponse, kinds: ReadonlySet<VerifyProblem['kind']>): void {
+function printSummary(result: VerifyResponse, kinds: ReadonlySet<VerifyProblem['kind']>): void {
   const { slotsDone, slotsUnreplicated } = result;
   const hasMismatch = kinds.has('diverged') || kinds.has('no-majority');
   const verdict = hasMismatch
@@ -61,12 +62,12 @@ function conclude(result: VerifyResponse, kinds: ReadonlySet<VerifyProblem['kind
       : 'all replicas are equal';
   const compared = slotsDone - slotsUnreplicated;
   if (slotsUnreplicated > 0)
-    process.stdout.write(`skipped ${many(slotsUnreplicated, 'slot')} with a single replica\n`);
+    process.stdout.write(`skipped ${formatCount(slotsUnreplicated, 'slot')} with a single replica\n`);
   if (compared > 0)
-    process.stdout.write(`checked ${many(compared, 'slot')}, ${amountOf(result)}: ${verdict}\n`);
+    process.stdout.write(`checked ${formatCount(compared, 'slot')}, ${formatAmount(result)}: ${verdict}\n`);
   if (kinds.size > 0) process.exitCode = hasMismatch ? EXIT_MISMATCH : EXIT_INCOMPLETE;
 }
 
-function amountOf({ rows, bytes }: VerifyResponse): string {
-  return `${many(rows, 'row')} (${(bytes / MIB).toFixed(1)} MiB)`;
+function formatAmount({ rows, bytes }: VerifyResponse): string {
+  return `${formatCount(rows, 'row')} (${(bytes / MIB).toFixed(1)} MiB)`;
 }

@@ -5,13 +5,16 @@ import type { NodeConfig } from '../../node/config/config.js';
 import { detectAddress } from '../config/node-directory.js';
 
 /** Runs until SIGTERM or SIGINT. Rejects with one line when it can't start. `notes` on the configuration go into the log. */
-export async function runNodeProcess(stored: NodeConfig, given: readonly string[] = []): Promise<void> {
-  const notes = [...given];
-  const config = await detectAddress(stored, notes);
+export async function runNodeProcess(
+  storedConfig: NodeConfig,
+  initialNotes: readonly string[] = [],
+): Promise<void> {
+  const notes = [...initialNotes];
+  const config = await detectAddress(storedConfig, notes);
   if (config.bootstrap && !config.manager)
     throw new Error('bootstrap: only nodes that carry the manager can found a cluster: set manager to true');
   const { runNode } = await import('../../node/process.js');
   if (!config.manager) return runNode(config, notes);
-  const { startCarriedManager } = await import('../../pm/built-in.js');
-  await runNode(config, notes, undefined, (node) => startCarriedManager(config, node));
+  const { startBuiltInPm } = await import('../../pm/built-in.js');
+  await runNode(config, notes, undefined, (node) => startBuiltInPm(config, node));
 }

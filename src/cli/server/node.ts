@@ -4,7 +4,7 @@
 import type { Command } from 'commander';
 import { nodeConfigSchema } from '../../node/config/config.js';
 import { addConfigOptions, loadConfig } from '../../runtime/config.js';
-import { registerNodes } from '../admin/nodes.js';
+import { registerNodeSubcommands } from '../admin/nodes.js';
 import { runNodeProcess } from './node-process.js';
 
 export function registerNode(program: Command): void {
@@ -12,7 +12,7 @@ export function registerNode(program: Command): void {
     .command('node')
     .description('run a node in the foreground, or list, replace and remove nodes')
     .enablePositionalOptions();
-  registerNodes(command);
+  registerNodeSubcommands(command);
   addConfigOptions(command, nodeConfigSchema).action(async (options: { readonly config?: string }) => {
     const notes: string[] = [];
     const config = loadConfig(nodeConfigSchema, {

@@ -4,16 +4,16 @@
 import type { Command } from 'commander';
 import { pmConfigSchema } from '../../pm/config.js';
 import { addConfigOptions, loadConfig } from '../../runtime/config.js';
-import { registerMove } from '../admin/pm-move.js';
-import { registerRecover } from '../admin/pm-recover.js';
+import { registerPmMove } from '../admin/pm-move.js';
+import { registerPmRecover } from '../admin/pm-recover.js';
 
 export function registerPm(program: Command): void {
   const command = program
     .command('pm')
     .description('run a placement manager (PM) in the foreground, or move or recover its metadata')
     .enablePositionalOptions();
-  registerMove(command);
-  registerRecover(command);
+  registerPmMove(command);
+  registerPmRecover(command);
   addConfigOptions(command, pmConfigSchema).action(async (options: { readonly config?: string }) => {
     const notes: string[] = [];
     const config = loadConfig(pmConfigSchema, {

@@ -6,8 +6,8 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { IDENTITY_FILE } from '../../node/identity/data-directory.js';
-import { shellWord } from '../common/shell-quote.js';
-import { machineFiles } from '../config/node-directory.js';
+import { shellQuote } from '../common/shell-quote.js';
+import { nodePaths } from '../config/node-directory.js';
 
 /** Entries that only the data directory of a node or a PM has. */
 const DATA_ENTRIES = [IDENTITY_FILE, join('engine', 'CURRENT'), 'binlog', join('metadata', 'CURRENT')];
@@ -41,7 +41,7 @@ export function rejectNodeDirectory(directory: string): void {
   const hasOwnCluster = existsSync(join(directory, 'node-1', 'binlog'));
   const isNode = existsSync(join(directory, IDENTITY_FILE));
   // Keys without an identity mean that `talus init` was interrupted, possibly while it moved the files of node-1.
-  if (isNode ? hasOwnCluster : !existsSync(machineFiles(directory).own)) return;
+  if (isNode ? hasOwnCluster : !existsSync(nodePaths(directory).nodePem)) return;
   throw new Error(
     `data-dir ${directory} belongs to a single node: start it with \`talus init\`, \`talus join\` or \`talus node\` as before, or choose another --data-dir`,
   );
@@ -53,10 +53,10 @@ export function rejectSudoUsersNode(newDirectory: string): void {
   if (uid === undefined || process.getuid?.() !== 0) return;
   const home = spawnSync('getent', ['passwd', uid], { encoding: 'utf8' }).stdout?.split(':')[5];
   if (!home) return;
-  const { folder, own } = machineFiles(join(home, '.local', 'share', 'talus'));
-  if (!existsSync(own)) return;
+  const { directory, nodePem } = nodePaths(join(home, '.local', 'share', 'talus'));
+  if (!existsSync(nodePem)) return;
   throw new Error(
-    `you already have a node in ${folder}: add --data-dir ${shellWord(folder)} to use it, or --data-dir ${shellWord(newDirectory)} to create a separate node`,
+    `you already have a node in ${directory}: add --data-dir ${shellQuote(directory)} to use it, or --data-dir ${shellQuote(newDirectory)} to create a separate node`,
   );
 }
 

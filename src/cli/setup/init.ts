@@ -4,77 +4,78 @@
  */
 import { randomBytes } from 'node:crypto';
 import type { Command } from 'commander';
-import { makeAuthority } from '../../join/certificate-authority.js';
+import { createCa } from '../../join/certificate-authority.js';
 import type { NodeConfig } from '../../node/config/config.js';
-import { addressOf } from '../../node/disk/data-directory-check.js';
-import { foundCluster } from '../../node/disk/init-cluster.js';
+import { advertisedAddress } from '../../node/disk/data-directory-check.js';
+import { initCluster } from '../../node/disk/init-cluster.js';
 import type { AdminCluster, AdminNode } from '../../rpc/admin/admin-wire.js';
 import { hostPort } from '../../rpc/security/credentials.js';
 import { silentLog } from '../../runtime/env.js';
 import { systemEnv } from '../../runtime/system-env.js';
 import type { PlannedFile } from '../config/config-file.js';
-import { ownAddresses, ownName } from '../config/local-address.js';
-import { type MachineFiles, managersOf, writeSecrets } from '../config/node-directory.js';
+import { defaultNodeName, localAddresses } from '../config/local-address.js';
+import { knownPmAddresses, type NodePaths, writeSecrets } from '../config/node-directory.js';
 import { isRestoredCluster, rejectExistingData } from './existing-data.js';
 import {
-  addMachineOptions,
-  boardLines,
+  addSetupOptions,
   clientLines,
-  configIn,
+  type DirectoryState,
+  dashboardLines,
   environmentLines,
-  type FolderState,
+  loadPlannedConfig,
   MANAGER_PORT,
-  type MachineOptions,
-  planMember,
-  runMachine,
+  planMemberConfig,
+  type SetupOptions,
+  setUpAndRunNode,
 } from './node-setup.js';
-import { joinLine } from './token-command.js';
+import { formatJoinCommand } from './token-command.js';
 
 const TOKEN_BYTES = 24;
 
 export function registerInit(program: Command): void {
-  const about = 'make this machine the first of a cluster, and run its node; others come by `talus join`';
-  addMachineOptions(program.command('init').description(about)).action(init);
+  const description =
+    'make this machine the first of a cluster, and run its node; others come by `talus join`';
+  addSetupOptions(program.command('init').description(description)).action(init);
 }
 
-function init(options: MachineOptions): Promise<void> {
-  return runMachine(options, {
-    isMember: (folderState) => folderState === 'member',
-    enter: (files, folderState) => found(files, options, folderState),
-    screen,
+function init(options: SetupOptions): Promise<void> {
+  return setUpAndRunNode(options, {
+    isMember: (directoryState) => directoryState === 'member',
+    createMember: (paths, directoryState) => initializeCluster(paths, options, directoryState),
+    formatBanner: screen,
   });
 }
 
-async function found(
-  files: MachineFiles,
-  options: MachineOptions,
-  folderState: FolderState,
+async function initializeCluster(
+  paths: NodePaths,
+  options: SetupOptions,
+  directoryState: DirectoryState,
 ): Promise<PlannedFile> {
-  const [address = '127.0.0.1'] = options.host === undefined ? ownAddresses() : [options.host];
-  const name = options.name ?? ownName();
+  const [address = '127.0.0.1'] = options.host === undefined ? localAddresses() : [options.host];
+  const name = options.name ?? defaultNodeName();
   const pm = [hostPort(address, Number(options.managerPort ?? MANAGER_PORT))];
-  const file = await planMember(files, options, { name, address, manager: true, pm });
-  if (folderState === 'founded') return file;
-  const restored = isRestoredCluster(files.folder)
+  const file = await planMemberConfig(paths, options, { name, address, manager: true, pm });
+  if (directoryState === 'founded') return file;
+  const restored = isRestoredCluster(paths.directory)
     ? await import('../../backup/adopt-restored-cluster.js')
     : undefined;
-  if (restored === undefined) rejectExistingData(files.folder);
-  else await restored.readRestoredTopology(files.folder);
+  if (restored === undefined) rejectExistingData(paths.directory);
+  else await restored.readRestoredTopology(paths.directory);
   const nowMs = systemEnv(silentLog).wallMs();
   const clusterToken = randomBytes(TOKEN_BYTES).toString('base64url');
-  await writeSecrets(files, await makeAuthority(nowMs), { name, clusterToken, nowMs });
-  if (restored === undefined) await foundCluster(configIn(file));
-  else await restored.adoptRestoredCluster(files.folder, addressOf(configIn(file)));
+  await writeSecrets(paths, await createCa(nowMs), { name, clusterToken, nowMs });
+  if (restored === undefined) await initCluster(loadPlannedConfig(file));
+  else await restored.adoptRestoredCluster(paths.directory, advertisedAddress(loadPlannedConfig(file)));
   return file;
 }
 
-function screen(cluster: AdminCluster, _own: AdminNode, config: NodeConfig, files: MachineFiles): string {
+function screen(cluster: AdminCluster, _localNode: AdminNode, config: NodeConfig, paths: NodePaths): string {
   const lines = [
-    `${config.name} runs, and takes clients; data in ${files.folder}`,
+    `${config.name} runs, and takes clients; data in ${paths.directory}`,
     ...clientLines(cluster, config),
-    `  more machines       ${joinLine({ pm: managersOf(config), files })}`,
+    `  more machines       ${formatJoinCommand({ pm: knownPmAddresses(config), files: paths })}`,
     '                      for a day; `npx talus ticket` makes another. Data gets its second and third copy by itself',
-    ...boardLines(config),
+    ...dashboardLines(config),
     ...environmentLines(config),
     '  state               npx talus status',
   ];

@@ -4,32 +4,32 @@
  */
 import { readFileSync } from 'node:fs';
 import type { Command } from 'commander';
-import { markOf } from '../../join/certificate-authority.js';
+import { caFingerprint } from '../../join/certificate-authority.js';
 import { joinCluster } from '../../join/join-client.js';
-import { readTicket, type Ticket } from '../../join/join-token.js';
+import { type JoinToken, parseJoinToken } from '../../join/join-token.js';
 import type { NodeConfig } from '../../node/config/config.js';
 import type { AdminCluster, AdminNode } from '../../rpc/admin/admin-wire.js';
 import { hostPort } from '../../rpc/security/credentials.js';
-import { ADDRESS, HOST } from '../../runtime/config-parsing.js';
+import { ADDRESS_PATTERN, HOST_PATTERN } from '../../runtime/config-parsing.js';
 import { silentLog } from '../../runtime/env.js';
 import { systemEnv } from '../../runtime/system-env.js';
 import type { PlannedFile } from '../config/config-file.js';
-import { ownName } from '../config/local-address.js';
-import { type MachineFiles, seedsWith, writeSecrets } from '../config/node-directory.js';
+import { defaultNodeName } from '../config/local-address.js';
+import { type NodePaths, prependSeed, writeSecrets } from '../config/node-directory.js';
 import { rejectExistingData } from './existing-data.js';
 import {
-  addMachineOptions,
-  boardLines,
+  addSetupOptions,
   clientLines,
+  dashboardLines,
   environmentLines,
   MANAGER_PORT,
-  type MachineOptions,
-  planMember,
-  runMachine,
+  planMemberConfig,
+  type SetupOptions,
+  setUpAndRunNode,
 } from './node-setup.js';
 
 export function registerJoin(program: Command): void {
-  addMachineOptions(
+  addSetupOptions(
     program
       .command('join <address> <ticket>')
       .description(
@@ -38,74 +38,80 @@ export function registerJoin(program: Command): void {
   ).action(join);
 }
 
-async function join(address: string, text: string, options: MachineOptions): Promise<void> {
-  const ticket = readTicket(text);
-  await runMachine(options, {
-    isMember: (folderState, files) => {
-      if (folderState !== 'empty') refuseOther(files, ticket);
-      return folderState !== 'empty';
+async function join(address: string, tokenText: string, options: SetupOptions): Promise<void> {
+  const joinToken = parseJoinToken(tokenText);
+  await setUpAndRunNode(options, {
+    isMember: (directoryState, paths) => {
+      if (directoryState !== 'empty') rejectOtherCluster(paths, joinToken);
+      return directoryState !== 'empty';
     },
-    memberSettings: (files) => ({ pm: seedsWith(managerAt(address), files) }),
-    enter: (files, _folderState, { port }) => enter(managerAt(address), ticket, files, options, port),
-    screen,
+    memberSettings: (paths) => ({ pm: prependSeed(parsePmAddress(address), paths) }),
+    createMember: (paths, _directoryState, { port }) =>
+      enter(parsePmAddress(address), joinToken, paths, options, port),
+    formatBanner: screen,
   });
 }
 
-function managerAt(address: string): string {
-  if (ADDRESS.test(address)) return address;
-  if (HOST.test(address)) return hostPort(address, MANAGER_PORT);
+function parsePmAddress(address: string): string {
+  if (ADDRESS_PATTERN.test(address)) return address;
+  if (HOST_PATTERN.test(address)) return hostPort(address, MANAGER_PORT);
   throw new Error(`${JSON.stringify(address)} is no address: expected host:port of a machine of the cluster`);
 }
 
-function refuseOther({ folder, authority }: MachineFiles, { mark }: Ticket): void {
-  if (markOf(readFileSync(authority)).equals(mark)) return;
+function rejectOtherCluster({ directory, ca }: NodePaths, { fingerprint }: JoinToken): void {
+  if (caFingerprint(readFileSync(ca)).equals(fingerprint)) return;
   throw new Error(
-    `data-dir ${folder} belongs to another cluster than the ticket: choose another --data-dir, or remove the folder with its data`,
+    `data-dir ${directory} belongs to another cluster than the ticket: choose another --data-dir, or remove the folder with its data`,
   );
 }
 
 async function enter(
   address: string,
-  ticket: Ticket,
-  files: MachineFiles,
-  options: MachineOptions,
+  joinToken: JoinToken,
+  paths: NodePaths,
+  options: SetupOptions,
   port: number,
 ): Promise<PlannedFile> {
-  rejectExistingData(files.folder);
+  rejectExistingData(paths.directory);
   const env = systemEnv(silentLog);
   const isNameChosen = options.name !== undefined;
-  const { name: wantedName = ownName(), host } = options;
-  const wanted = { name: wantedName, isNameChosen, port, ...(host !== undefined && { host }) };
-  const welcome = await joinCluster(ticket, [...new Set([address, ...ticket.addresses])], wanted, env);
-  const { name, clusterToken, authorityCertificate: certificate, authorityKey: key } = welcome;
-  await writeSecrets(files, { certificate, key }, { name, clusterToken, nowMs: env.wallMs() });
-  return planMember(files, options, {
+  const { name: requestedName = defaultNodeName(), host } = options;
+  const request = { name: requestedName, isNameChosen, port, ...(host !== undefined && { host }) };
+  const response = await joinCluster(
+    joinToken,
+    [...new Set([address, ...joinToken.addresses])],
+    request,
+    env,
+  );
+  const { name, clusterToken, authorityCertificate: certificate, authorityKey: key } = response;
+  await writeSecrets(paths, { certificate, key }, { name, clusterToken, nowMs: env.wallMs() });
+  return planMemberConfig(paths, options, {
     name,
-    address: options.host ?? welcome.ownAddress,
-    ...(welcome.nodesCarryManager && { manager: true }),
-    pm: [...new Set([welcome.manager, ...welcome.managers])],
+    address: options.host ?? response.ownAddress,
+    ...(response.nodesCarryManager && { manager: true }),
+    pm: [...new Set([response.manager, ...response.managers])],
   });
 }
 
-function screen(cluster: AdminCluster, own: AdminNode, config: NodeConfig): string {
+function screen(cluster: AdminCluster, localNode: AdminNode, config: NodeConfig): string {
   const lines = [
-    ...joinedLines(cluster.nodes, own),
+    ...joinSummaryLines(cluster.nodes, localNode),
     ...clientLines(cluster, config),
-    ...boardLines(config),
+    ...dashboardLines(config),
     ...environmentLines(config),
   ];
   return `${lines.join('\n')}\n`;
 }
 
 /** Counts the machines that can hold a copy now: those that are up, each once, however many nodes it runs. */
-export function joinedLines(nodes: readonly AdminNode[], own: AdminNode): readonly string[] {
-  const alive = nodes.filter((node) => node.alive);
-  const machines = new Set(alive.map(({ machine, nodeId }) => machine || nodeId)).size;
-  const among =
-    machines === 1
+export function joinSummaryLines(nodes: readonly AdminNode[], localNode: AdminNode): readonly string[] {
+  const liveNodes = nodes.filter((node) => node.alive);
+  const hostCount = new Set(liveNodes.map(({ machine, nodeId }) => machine || nodeId)).size;
+  const membership =
+    hostCount === 1
       ? 'runs on the only machine that is up'
-      : `is one of ${machines} machines now. Data is copied to it by itself`;
-  const first = `${own.name} (${own.host}) ${among}: npx talus status`;
+      : `is one of ${hostCount} machines now. Data is copied to it by itself`;
+  const summary = `${localNode.name} (${localNode.host}) ${membership}: npx talus status`;
   const down = nodes.filter((node) => !node.alive).map(({ name, nodeId }) => `${name} (${nodeId})`);
-  return down.length === 0 ? [first] : [first, `  down, not counted   ${down.join(', ')}`];
+  return down.length === 0 ? [summary] : [summary, `  down, not counted   ${down.join(', ')}`];
 }

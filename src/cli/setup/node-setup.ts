@@ -11,19 +11,19 @@ import { requireFreePorts } from '../../node/startup-checks.js';
 import { AdminClient } from '../../rpc/admin/admin-client.js';
 import type { AdminCluster, AdminNode } from '../../rpc/admin/admin-wire.js';
 import { isWildcard, reachableHost } from '../../rpc/placement/manager-addresses.js';
-import { hostPort, isLoopback, securityOf } from '../../rpc/security/credentials.js';
+import { hostPort, isLoopback, loadSecurityFromSettings } from '../../rpc/security/credentials.js';
 import { loadConfig } from '../../runtime/config.js';
-import { filledPath } from '../../runtime/config-parsing.js';
-import { refuseLiveOwner } from '../../runtime/directory-lock.js';
+import { expandPath } from '../../runtime/config-parsing.js';
+import { rejectIfDirectoryLocked } from '../../runtime/directory-lock.js';
 import { pause, silentLog } from '../../runtime/env.js';
 import { systemEnv } from '../../runtime/system-env.js';
-import { shellWord } from '../common/shell-quote.js';
-import { type PlannedFile, planFile, writePrivately } from '../config/config-file.js';
+import { shellQuote } from '../common/shell-quote.js';
+import { type PlannedFile, planConfigFile, writePrivateFile } from '../config/config-file.js';
 import {
-  defaultFolder,
-  type MachineFiles,
-  machineFiles,
-  managersOf,
+  defaultDataDirectory,
+  knownPmAddresses,
+  type NodePaths,
+  nodePaths,
   secretSettings,
   withCurrentAddress,
 } from '../config/node-directory.js';
@@ -32,7 +32,7 @@ import { rejectSudoUsersNode } from './existing-data.js';
 import { installService, planService } from './systemd-unit.js';
 
 /** All but the last two are written into node.yaml. */
-export interface MachineOptions {
+export interface SetupOptions {
   readonly name?: string;
   readonly host?: string;
   readonly machine?: string;
@@ -47,7 +47,7 @@ export const MANAGER_PORT = 9300;
 const READY_POLL_MS = 200;
 const SLOW_START_MS = 30_000;
 
-export function addMachineOptions(command: Command): Command {
+export function addSetupOptions(command: Command): Command {
   return command
     .option('--name <name>', "what operators call the node (default the machine's host name)")
     .option(
@@ -58,57 +58,57 @@ export function addMachineOptions(command: Command): Command {
     .option('--zone <name>', 'failure domain: copies are spread over zones')
     .option('--port <number>', 'RESP port; three other ports follow from it (default 9221)')
     .option('--manager-port <number>', 'port for `talus join` and `talus status` (default 9300)')
-    .option('--data-dir <folder>', `folder for everything (default ${defaultFolder()})`)
+    .option('--data-dir <folder>', `folder for everything (default ${defaultDataDirectory()})`)
     .option('--service', 'write a unit for systemd instead of running in the foreground');
 }
 
 /** Operators export these for commands that ask a cluster; they would also override the settings of this machine's node. */
-const OF_OTHER_CLUSTERS = ['TALUS_PM', 'TALUS_CLUSTER_TOKEN', 'TALUS_CLUSTER_TOKEN_FILE'];
+const CONFLICTING_VARIABLES = ['TALUS_PM', 'TALUS_CLUSTER_TOKEN', 'TALUS_CLUSTER_TOKEN_FILE'];
 
 /** Rejects while another process uses the folder. */
-async function openMachine({ dataDir }: MachineOptions): Promise<MachineFiles> {
-  const variable = OF_OTHER_CLUSTERS.find((name) => process.env[name] !== undefined);
+async function resolveNodePaths({ dataDir }: SetupOptions): Promise<NodePaths> {
+  const variable = CONFLICTING_VARIABLES.find((name) => process.env[name] !== undefined);
   if (variable !== undefined)
     throw new Error(`${variable} would lead this machine to another cluster than its own: unset it`);
-  const folder = resolve(filledPath(dataDir ?? process.env.TALUS_DATA_DIR ?? defaultFolder()));
-  await refuseLiveOwner(folder);
-  return machineFiles(folder);
+  const directory = resolve(expandPath(dataDir ?? process.env.TALUS_DATA_DIR ?? defaultDataDirectory()));
+  await rejectIfDirectoryLocked(directory);
+  return nodePaths(directory);
 }
 
 /** What is in a machine's folder. `founded`: `init` was stopped before it had written the settings. */
-export type FolderState = 'empty' | 'founded' | 'member';
+export type DirectoryState = 'empty' | 'founded' | 'member';
 
 /** Throws for a node that neither `init` nor `join` has made. */
-function folderStateOf({ folder, settings, own }: MachineFiles): FolderState {
-  if (existsSync(settings) && existsSync(own)) return 'member';
-  if (!existsSync(join(folder, IDENTITY_FILE))) return 'empty';
-  if (existsSync(own)) return 'founded';
+function detectDirectoryState({ directory, configFile, nodePem }: NodePaths): DirectoryState {
+  if (existsSync(configFile) && existsSync(nodePem)) return 'member';
+  if (!existsSync(join(directory, IDENTITY_FILE))) return 'empty';
+  if (existsSync(nodePem)) return 'founded';
   throw new Error(
-    `data-dir ${folder} belongs to a node with a configuration file of its own: start that, or choose another --data-dir`,
+    `data-dir ${directory} belongs to a node with a configuration file of its own: start that, or choose another --data-dir`,
   );
 }
 
-/** Plans node.yaml with the given options and the `decided` keys. What people have added to it stays. */
+/** Plans node.yaml with the given options and the `generated` keys. What people have added to it stays. */
 function planSettings(
-  files: MachineFiles,
-  options: MachineOptions,
-  decided: Readonly<Record<string, unknown>> = {},
+  paths: NodePaths,
+  options: SetupOptions,
+  generated: Readonly<Record<string, unknown>> = {},
 ): Promise<PlannedFile> {
-  const given = {
+  const fromOptions = {
     name: options.name,
     host: options.host,
     machine: options.machine,
     zone: options.zone,
-    port: numberIn(options.port),
-    'manager-port': numberIn(options.managerPort),
+    port: numberIfNumeric(options.port),
+    'manager-port': numberIfNumeric(options.managerPort),
   };
   const isGiven = ([, value]: readonly [string, unknown]): boolean => value !== undefined;
-  const chosen = Object.fromEntries(Object.entries(given).filter(isGiven));
-  return planFile(files.settings, { ...decided, ...chosen });
+  const specified = Object.fromEntries(Object.entries(fromOptions).filter(isGiven));
+  return planConfigFile(paths.configFile, { ...generated, ...specified });
 }
 
 /** Text that is no number stays: reading the settings refuses it, with its name. */
-function numberIn(text: string | undefined): string | number | undefined {
+function numberIfNumeric(text: string | undefined): string | number | undefined {
   return text !== undefined && /^\d+$/.test(text) ? Number(text) : text;
 }
 
@@ -122,20 +122,20 @@ export interface Membership {
 }
 
 /** Plans node.yaml of a machine that has just become one of a cluster's, and has its secrets. It listens everywhere, unless the options say where. */
-export function planMember(
-  files: MachineFiles,
-  options: MachineOptions,
+export function planMemberConfig(
+  paths: NodePaths,
+  options: SetupOptions,
   { name, address, ...managers }: Membership,
 ): Promise<PlannedFile> {
   const host = address.includes(':') ? '::' : '0.0.0.0';
-  return planSettings(files, options, {
-    ...{ name, 'data-dir': files.folder, ...secretSettings(files) },
+  return planSettings(paths, options, {
+    ...{ name, 'data-dir': paths.directory, ...secretSettings(paths) },
     ...{ host, 'advertise-host': address, machine: address, ...managers },
   });
 }
 
 /** The configuration that the node will read from this file. `notes` are for its log. */
-export function configIn({ path, text }: PlannedFile, notes: string[] = []): NodeConfig {
+export function loadPlannedConfig({ path, text }: PlannedFile, notes: string[] = []): NodeConfig {
   const note = (line: string) => notes.push(line);
   // TALUS_DATA_DIR may name another machine's folder.
   const flags = { dataDir: dirname(path) };
@@ -143,53 +143,53 @@ export function configIn({ path, text }: PlannedFile, notes: string[] = []): Nod
 }
 
 /** Checks options and ports of a new machine, before anything is written or a ticket is shown. Returns the settings that the options imply. */
-async function checkNewMachine(files: MachineFiles, options: MachineOptions): Promise<NodeConfig> {
-  if ((options.dataDir ?? process.env.TALUS_DATA_DIR) === undefined) rejectSudoUsersNode(files.folder);
-  const planned = await planSettings(files, options, { host: '0.0.0.0', manager: true });
+async function runPreflightChecks(paths: NodePaths, options: SetupOptions): Promise<NodeConfig> {
+  if ((options.dataDir ?? process.env.TALUS_DATA_DIR) === undefined) rejectSudoUsersNode(paths.directory);
+  const planned = await planSettings(paths, options, { host: '0.0.0.0', manager: true });
   const config = loadConfig(nodeConfigSchema, {
     ...{ file: planned.path, text: planned.text, env: process.env },
     // So that messages name the option, and not the file that would be written.
     flags: { ...options, dataDir: undefined },
   });
   await requireFreePorts(config).catch(({ message }: Error) => {
-    const isTaken = /EADDRINUSE| are both /.test(message);
-    throw new Error(isTaken ? `${message}: choose another --port or --manager-port` : message);
+    const isPortConflict = /EADDRINUSE| are both /.test(message);
+    throw new Error(isPortConflict ? `${message}: choose another --port or --manager-port` : message);
   });
   return config;
 }
 
 /** How a machine comes into its cluster: what `talus init` and `talus join` have of their own. */
-export interface Entrance {
+export interface SetupStrategy {
   /** False for a new machine. Throws for a folder that belongs to another cluster. */
-  isMember(folderState: FolderState, files: MachineFiles): boolean;
+  isMember(directoryState: DirectoryState, paths: NodePaths): boolean;
   /** Settings that the command changes on a machine that is a member already. */
-  memberSettings?(files: MachineFiles): Readonly<Record<string, unknown>>;
+  memberSettings?(paths: NodePaths): Readonly<Record<string, unknown>>;
   /** Makes the machine a member, and plans its settings. They are written last: without them the next attempt begins here. */
-  enter(files: MachineFiles, folderState: FolderState, checked: NodeConfig): Promise<PlannedFile>;
+  createMember(paths: NodePaths, directoryState: DirectoryState, config: NodeConfig): Promise<PlannedFile>;
   /** What the operator reads once the node serves clients. */
-  screen(cluster: AdminCluster, own: AdminNode, config: NodeConfig, files: MachineFiles): string;
+  formatBanner(cluster: AdminCluster, localNode: AdminNode, config: NodeConfig, paths: NodePaths): string;
 }
 
 /** Runs the machine's node until it is stopped: then the process ends. With `--service` it writes systemd's unit instead. */
-export async function runMachine(options: MachineOptions, entrance: Entrance): Promise<void> {
-  const files = await openMachine(options);
-  const folderState = folderStateOf(files);
-  const isMember = entrance.isMember(folderState, files);
-  const account = options.service ? planService(files) : undefined;
+export async function setUpAndRunNode(options: SetupOptions, strategy: SetupStrategy): Promise<void> {
+  const paths = await resolveNodePaths(options);
+  const directoryState = detectDirectoryState(paths);
+  const isMember = strategy.isMember(directoryState, paths);
+  const account = options.service ? planService(paths) : undefined;
   const file = isMember
-    ? await planSettings(files, options, entrance.memberSettings?.(files))
-    : await entrance.enter(files, folderState, await checkNewMachine(files, options));
+    ? await planSettings(paths, options, strategy.memberSettings?.(paths))
+    : await strategy.createMember(paths, directoryState, await runPreflightChecks(paths, options));
   const notes: string[] = [];
-  const stored = configIn(file, notes);
-  await writePrivately(file);
-  if (account !== undefined) return installService(files, stored.name, account);
+  const stored = loadPlannedConfig(file, notes);
+  await writePrivateFile(file);
+  if (account !== undefined) return installService(paths, stored.name, account);
   const config = withCurrentAddress(stored);
-  const isOver = { now: false };
-  void untilReady(config, isOver).then((ready) => {
-    if (ready !== undefined) process.stdout.write(entrance.screen(...ready, config, files));
+  const stopped = { value: false };
+  void waitUntilReady(config, stopped).then((ready) => {
+    if (ready !== undefined) process.stdout.write(strategy.formatBanner(...ready, config, paths));
   });
   await runNodeProcess(stored, notes);
-  isOver.now = true;
+  stopped.value = true;
   process.exit(0);
 }
 
@@ -202,8 +202,8 @@ export function clientLines({ tables }: AdminCluster, config: NodeConfig): reado
   if (isWildcard(host) || isLoopback(host))
     lines.push(`  clients here        redis-cli -p ${port}${password}`);
   if (isLoopback(host)) return lines;
-  const shown = isWildcard(advertiseHost) ? "<this machine's address>" : advertiseHost;
-  lines.push(`  clients elsewhere   redis-cli -h ${shown} -p ${port} --askpass`);
+  const displayHost = isWildcard(advertiseHost) ? "<this machine's address>" : advertiseHost;
+  lines.push(`  clients elsewhere   redis-cli -h ${displayHost} -p ${port} --askpass`);
   if (!isProtected)
     lines.push(
       '                      once they have a password: npx talus table password default --password-prompt',
@@ -212,7 +212,7 @@ export function clientLines({ tables }: AdminCluster, config: NodeConfig): reado
 }
 
 /** The line that says where the board is, which the machine's manager serves. */
-export function boardLines(config: NodeConfig): readonly string[] {
+export function dashboardLines(config: NodeConfig): readonly string[] {
   const { manager, host, advertiseHost = host, managerPort, managerHttpPort = managerPort + 1 } = config;
   const url = `https://${hostPort(reachableHost(advertiseHost), managerHttpPort)}/board/`;
   return manager ? [`  board               ${url}, with the token in ${config.clusterTokenFile}`] : [];
@@ -220,38 +220,38 @@ export function boardLines(config: NodeConfig): readonly string[] {
 
 /** The line that lets admin commands find the keys of a node outside the default data directory. */
 export function environmentLines({ dataDir }: NodeConfig): readonly string[] {
-  if (dataDir === defaultFolder()) return [];
-  return [`  admin commands      need: export TALUS_DATA_DIR=${shellWord(dataDir)}`];
+  if (dataDir === defaultDataDirectory()) return [];
+  return [`  admin commands      need: export TALUS_DATA_DIR=${shellQuote(dataDir)}`];
 }
 
 /** Polls until this process is one of the cluster's nodes, and table default has a leader. */
-async function untilReady(
+async function waitUntilReady(
   config: NodeConfig,
-  isOver: { readonly now: boolean },
+  stopped: { readonly value: boolean },
 ): Promise<readonly [AdminCluster, AdminNode] | undefined> {
   const env = systemEnv(silentLog);
   const startedAtMs = env.monotonicMs();
   const client = new AdminClient({
-    addresses: managersOf(config),
-    security: securityOf(config),
+    addresses: knownPmAddresses(config),
+    security: loadSecurityFromSettings(config),
     env,
     timeoutMs: 2000,
   });
   let hasWarned = false;
   try {
-    while (!isOver.now) {
+    while (!stopped.value) {
       const cluster = await client.getCluster().catch(() => undefined);
-      const own = cluster?.nodes.find(
+      const localNode = cluster?.nodes.find(
         ({ pid, alive, name }) => alive && pid === process.pid && name === config.name,
       );
       const table = cluster?.tables.find(({ name }) => name === 'default');
-      const isLed = table?.slotList.every(({ leaderNodeId }) => leaderNodeId !== 0) ?? false;
-      if (cluster !== undefined && own !== undefined && isLed) return [cluster, own];
+      const hasLeaders = table?.slotList.every(({ leaderNodeId }) => leaderNodeId !== 0) ?? false;
+      if (cluster !== undefined && localNode !== undefined && hasLeaders) return [cluster, localNode];
       if (!hasWarned && env.monotonicMs() - startedAtMs > SLOW_START_MS) {
         hasWarned = true;
-        const why = cluster?.risks?.map(({ text }) => `  ${text}\n`).join('') ?? '';
+        const risks = cluster?.risks?.map(({ text }) => `  ${text}\n`).join('') ?? '';
         process.stdout.write(
-          `still waiting for the cluster; the log is in ${join(config.dataDir, 'log')}\n${why}`,
+          `still waiting for the cluster; the log is in ${join(config.dataDir, 'log')}\n${risks}`,
         );
       }
       await pause(env, READY_POLL_MS);

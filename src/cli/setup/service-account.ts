@@ -8,7 +8,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { packageRoot } from '../../rpc/grpc/package-root.js';
-import type { MachineFiles } from '../config/node-directory.js';
+import type { NodePaths } from '../config/node-directory.js';
 
 export interface ServiceAccount {
   readonly uid: number;
@@ -22,48 +22,53 @@ export interface ServiceAccount {
 export const ROOT: ServiceAccount = { uid: 0, gid: 0, readsAllFiles: false, notes: [] };
 export const READ_ALL_FILES = 'CAP_DAC_READ_SEARCH';
 /** The command that starts Talus, independent of PATH. */
-export const PROGRAM = [process.execPath, join(packageRoot(), 'bin', 'talus.js')];
+export const TALUS_COMMAND = [process.execPath, join(packageRoot(), 'bin', 'talus.js')];
 
-const TRIAL_TIMEOUT_MS = 60_000;
+const TEST_RUN_TIMEOUT_MS = 60_000;
 
 /** Throws with the reason if the service could not start. */
-export function chooseAccount(files: MachineFiles): ServiceAccount {
-  const { uid, gid } = existsSync(files.own) ? statSync(files.own) : ROOT;
-  const plain = { ...ROOT, uid, gid };
-  if (tryAs(plain, ['true']) !== undefined)
-    return { ...plain, notes: ['The unit is untested, because setpriv cannot drop privileges here.'] };
-  let obstacle = findObstacle(plain, files);
-  if (obstacle === undefined) return plain;
+export function chooseAccount(paths: NodePaths): ServiceAccount {
+  const { uid, gid } = existsSync(paths.nodePem) ? statSync(paths.nodePem) : ROOT;
+  const unprivileged = { ...ROOT, uid, gid };
+  if (tryRunAs(unprivileged, ['true']) !== undefined)
+    return { ...unprivileged, notes: ['The unit is untested, because setpriv cannot drop privileges here.'] };
+  let problem = findStartupProblem(unprivileged, paths);
+  if (problem === undefined) return unprivileged;
   const note = `The service keeps ${READ_ALL_FILES}, because its files are in another user's private directory.`;
-  const reader = { ...plain, readsAllFiles: true, notes: [note] };
-  if (uid === 0) obstacle = findObstacle(reader, files);
-  if (obstacle === undefined) return reader;
+  const withReadAccess = { ...unprivileged, readsAllFiles: true, notes: [note] };
+  if (uid === 0) problem = findStartupProblem(withReadAccess, paths);
+  if (problem === undefined) return withReadAccess;
   const user = uid === 0 ? 'root with restricted privileges' : `user ${uid}, who owns the node`;
   throw new Error(
-    `nothing was changed, because the service could not start. It runs as ${user}, and ${obstacle}`,
+    `nothing was changed, because the service could not start. It runs as ${user}, and ${problem}`,
   );
 }
 
-function findObstacle(account: ServiceAccount, { folder }: MachineFiles): string | undefined {
-  const failure = tryAs(account, [...PROGRAM, '--version']);
+function findStartupProblem(account: ServiceAccount, { directory }: NodePaths): string | undefined {
+  const failure = tryRunAs(account, [...TALUS_COMMAND, '--version']);
   if (failure !== undefined)
-    return `cannot run ${PROGRAM.join(' ')} (${failure}): install Node.js and Talus where all users can read them, for example below /usr/local`;
-  let nearest = folder;
+    return `cannot run ${TALUS_COMMAND.join(' ')} (${failure}): install Node.js and Talus where all users can read them, for example below /usr/local`;
+  let nearest = directory;
   while (!existsSync(nearest)) nearest = dirname(nearest);
   // Node.js checks the access, because the shell's `test` assumes that root may do anything.
   const script =
-    nearest === folder ? 'fs.rmdirSync(fs.mkdtempSync(process.argv[1]))' : 'process.chdir(process.argv[1])';
-  if (tryAs(account, [process.execPath, '--eval', script, `${nearest}/`]) === undefined) return undefined;
+    nearest === directory
+      ? 'fs.rmdirSync(fs.mkdtempSync(process.argv[1]))'
+      : 'process.chdir(process.argv[1])';
+  if (tryRunAs(account, [process.execPath, '--eval', script, `${nearest}/`]) === undefined) return undefined;
   return `has no access to ${nearest}: change the owner of that directory, or choose another --data-dir`;
 }
 
 /** Runs the command with the service's privileges. Returns why it failed, or undefined if it succeeded. */
-function tryAs({ uid, gid, readsAllFiles }: ServiceAccount, command: readonly string[]): string | undefined {
+function tryRunAs(
+  { uid, gid, readsAllFiles }: ServiceAccount,
+  command: readonly string[],
+): string | undefined {
   const capabilities = readsAllFiles ? '-all,+dac_read_search' : '-all';
   const identity = [`--reuid=${uid}`, `--regid=${gid}`, uid === 0 ? '--clear-groups' : '--init-groups'];
   // Capabilities are dropped at the first exec, so `env` comes before the command.
   const args = [...identity, `--bounding-set=${capabilities}`, '--inh-caps=-all', 'env', ...command];
-  const options = { cwd: '/', env: { PATH: process.env.PATH }, timeout: TRIAL_TIMEOUT_MS };
+  const options = { cwd: '/', env: { PATH: process.env.PATH }, timeout: TEST_RUN_TIMEOUT_MS };
   const { status, stderr, error } = spawnSync('setpriv', args, { ...options, encoding: 'utf8' });
   if (status === 0) return undefined;
   return error?.message ?? /^.*(Error|denied).*$/m.exec(stderr)?.[0].trim() ?? `exit code ${status}`;

@@ -1,32 +1,32 @@
 /** `talus ticket`: lets further machines in. Any machine of the cluster can make one, also while the others are down. */
 import { readFileSync } from 'node:fs';
 import type { Command } from 'commander';
-import { writeTicket } from '../../join/join-token.js';
+import { createJoinToken } from '../../join/join-token.js';
 import { silentLog } from '../../runtime/env.js';
 import { systemEnv } from '../../runtime/system-env.js';
 import { integerOption } from '../common/admin-client.js';
-import { type OwnCluster, ownCluster } from '../config/node-directory.js';
+import { findLocalMembership, type LocalMembership } from '../config/node-directory.js';
 
 const HOUR_MS = 3_600_000;
-const HOURS = 24;
+const DEFAULT_TTL_HOURS = 24;
 
-interface TicketOptions {
+interface JoinTokenOptions {
   readonly hours?: string;
 }
 
-export function registerTicket(program: Command): void {
+export function registerJoinToken(program: Command): void {
   program
     .command('ticket')
     .description('show what to type on a new machine, to make it one of this cluster')
-    .option('--hours <number>', `how long it lets machines in (default ${HOURS})`)
-    .action(async ({ hours }: TicketOptions) => {
-      const cluster = await ownCluster();
+    .option('--hours <number>', `how long it lets machines in (default ${DEFAULT_TTL_HOURS})`)
+    .action(async ({ hours }: JoinTokenOptions) => {
+      const cluster = await findLocalMembership();
       if (cluster === undefined)
         throw new Error(
           'no cluster of `talus init` is on this machine, or it belongs to another user: run this where a node is, as the user whose data it is',
         );
-      const lasts = hours === undefined ? HOURS : integerOption('hours', 1)(hours);
-      process.stdout.write(`${joinLine(cluster, lasts)}\n`);
+      const ttlHours = hours === undefined ? DEFAULT_TTL_HOURS : integerOption('hours', 1)(hours);
+      process.stdout.write(`${formatJoinCommand(cluster, ttlHours)}\n`);
     });
 }
 
@@ -34,11 +34,14 @@ export function registerTicket(program: Command): void {
 const ADDRESSES_MAX = 3;
 
 /** What to type on another machine. */
-export function joinLine({ pm, files }: Pick<OwnCluster, 'pm' | 'files'>, hours = HOURS): string {
-  const authority = {
-    certificate: readFileSync(files.authority, 'utf8'),
-    key: readFileSync(files.authorityKey, 'utf8'),
+export function formatJoinCommand(
+  { pm, files }: Pick<LocalMembership, 'pm' | 'files'>,
+  hours = DEFAULT_TTL_HOURS,
+): string {
+  const ca = {
+    certificate: readFileSync(files.ca, 'utf8'),
+    key: readFileSync(files.caKey, 'utf8'),
   };
-  const untilMs = systemEnv(silentLog).wallMs() + hours * HOUR_MS;
-  return `npx talus join ${pm[0]} ${writeTicket(authority, untilMs, pm.slice(0, ADDRESSES_MAX))}`;
+  const expiresAtMs = systemEnv(silentLog).wallMs() + hours * HOUR_MS;
+  return `npx talus join ${pm[0]} ${createJoinToken(ca, expiresAtMs, pm.slice(0, ADDRESSES_MAX))}`;
 }

@@ -29,8 +29,8 @@ const DISK_WORKERS = 16;
 const DISK_WORKERS_MIN = 4;
 
 /** How many of these threads each of `processes` has. More would slow the event loop, which waits for those that it has just woken (docs/performance.md). */
-export function diskWorkers(processes: number): number {
-  return Math.max(DISK_WORKERS_MIN, Math.floor(DISK_WORKERS / processes));
+export function diskWorkers(processCount: number): number {
+  return Math.max(DISK_WORKERS_MIN, Math.floor(DISK_WORKERS / processCount));
 }
 
 /** Node's own number of V8's helper threads. */
@@ -40,8 +40,8 @@ const V8_WORKERS_MAX = 4;
  * Number of V8's helper threads for a process that shares `cores` with others like it. They mark and sweep the heap for a tenth of a second every few
  * seconds, and four of them take two cores from all event loops meanwhile (docs/performance.md).
  */
-export function v8Workers(cores: number, processes: number): number {
-  return Math.max(1, Math.min(Math.floor(cores / processes), V8_WORKERS_MAX));
+export function v8Workers(cores: number, processCount: number): number {
+  return Math.max(1, Math.min(Math.floor(cores / processCount), V8_WORKERS_MAX));
 }
 
 /**
@@ -58,13 +58,13 @@ const MIB = 1 << 20;
 const HEAP_MIB_MIN = 128;
 
 /** The percentage of the memory that each of `processes` gets. */
-export function memoryPercent(processes: number): number {
-  return Math.max(0.1, Math.floor(1000 / processes) / 10);
+export function memoryPercent(processCount: number): number {
+  return Math.max(0.1, Math.floor(1000 / processCount) / 10);
 }
 
 /** V8 sizes its heap as if the process had all the memory. These flags fit it to the share of one of `processes`. */
-function heapFlags({ totalBytes, heapBytes }: MemoryLimits, processes: number): Record<string, number> {
-  const shareMib = Math.max(HEAP_MIB_MIN, Math.floor(totalBytes / processes / MIB));
+function heapFlags({ totalBytes, heapBytes }: MemoryLimits, processCount: number): Record<string, number> {
+  const shareMib = Math.max(HEAP_MIB_MIN, Math.floor(totalBytes / processCount / MIB));
   return {
     'initial-old-space-size': Math.min(OLD_SPACE_MIB, Math.floor(shareMib / 8)),
     ...(shareMib * MIB < heapBytes && { 'max-old-space-size': shareMib }),
@@ -74,30 +74,30 @@ function heapFlags({ totalBytes, heapBytes }: MemoryLimits, processes: number): 
 /** V8's flags for one of `processes` on `cores`, without those that the operator sets in NODE_OPTIONS (`given`). */
 export function v8Flags(
   cores: number,
-  processes: number,
-  given: string,
+  processCount: number,
+  nodeOptions: string,
   memory?: MemoryLimits,
 ): readonly string[] {
   const flags = {
-    'v8-pool-size': v8Workers(cores, processes),
+    'v8-pool-size': v8Workers(cores, processCount),
     'max-semi-space-size': SEMI_SPACE_MIB_MAX,
     'initial-old-space-size': OLD_SPACE_MIB,
-    ...(memory && heapFlags(memory, processes)),
+    ...(memory && heapFlags(memory, processCount)),
   };
   return Object.entries(flags).flatMap(([name, value]) =>
-    new RegExp(`--${name.replaceAll('-', '[-_]')}\\b`).test(given) ? [] : [`--${name}=${value}`],
+    new RegExp(`--${name.replaceAll('-', '[-_]')}\\b`).test(nodeOptions) ? [] : [`--${name}=${value}`],
   );
 }
 
 /** How long a child may take to stop before it is killed. */
-const STOP_MS = 15_000;
+const STOP_TIMEOUT_MS = 15_000;
 
 export class ChildProcesses {
   /** Resolves with the last output of the first child that died. */
   readonly failure: Promise<Error>;
   private readonly children = new Map<string, ChildProcess>();
-  private fail!: (why: Error) => void;
-  private report: ((name: string, how: string) => void) | undefined;
+  private fail!: (error: Error) => void;
+  private report: ((name: string, exitDescription: string) => void) | undefined;
   private stopping = false;
 
   private readonly flags: readonly string[];
@@ -105,9 +105,14 @@ export class ChildProcesses {
   /** `processes` is how many of them will run. */
   constructor(
     private readonly environment: NodeJS.ProcessEnv,
-    private readonly processes: number,
+    private readonly processCount: number,
   ) {
-    this.flags = v8Flags(availableParallelism(), processes, environment.NODE_OPTIONS ?? '', memoryLimits());
+    this.flags = v8Flags(
+      availableParallelism(),
+      processCount,
+      environment.NODE_OPTIONS ?? '',
+      memoryLimits(),
+    );
     this.failure = new Promise((resolve) => {
       this.fail = resolve;
     });
@@ -119,30 +124,30 @@ export class ChildProcesses {
       env: {
         MALLOC_ARENA_MAX,
         GLIBC_TUNABLES,
-        UV_THREADPOOL_SIZE: `${diskWorkers(this.processes)}`,
-        TALUS_MEMORY_PERCENT: `${memoryPercent(this.processes)}`,
+        UV_THREADPOOL_SIZE: `${diskWorkers(this.processCount)}`,
+        TALUS_MEMORY_PERCENT: `${memoryPercent(this.processCount)}`,
         ...this.environment,
         TALUS_STOP_WITH_STDIN: '1',
         TALUS_STOPPED_BY_PARENT: '1',
       },
     });
     this.children.set(name, child);
-    let said = '';
+    let stderrTail = '';
     child.stderr!.on('data', (chunk: Buffer) => {
-      said = (said + chunk.toString()).slice(-4096);
+      stderrTail = (stderrTail + chunk.toString()).slice(-4096);
     });
     // `close` and not `exit`: by then all of its output has been read.
     child.on('close', (code, signal) => {
       this.children.delete(name);
       if (this.stopping) return;
-      const how = signal === null ? `ended with code ${code}` : `was ended by ${signal}`;
-      const words = said
+      const exitDescription = signal === null ? `ended with code ${code}` : `was ended by ${signal}`;
+      const lastLine = stderrTail
         .trim()
         .split('\n')
         .at(-1)
         ?.replace(/^talus: /, '');
-      this.fail(new Error(`${name}: ${words || how}`));
-      this.report?.(name, words ? `${how} (${words})` : how);
+      this.fail(new Error(`${name}: ${lastLine || exitDescription}`));
+      this.report?.(name, lastLine ? `${exitDescription} (${lastLine})` : exitDescription);
     });
   }
 
@@ -152,21 +157,21 @@ export class ChildProcesses {
   }
 
   /** From now on a child that dies is reported, and is no failed start. */
-  reportDeaths(report: (name: string, how: string) => void): void {
+  reportExits(report: (name: string, exitDescription: string) => void): void {
     this.report = report;
   }
 
   /** Asks all children to stop, waits, and kills those that don't. */
   async stop(): Promise<void> {
     this.stopping = true;
-    const ends = [...this.children.values()].map(
+    const exits = [...this.children.values()].map(
       (child) => new Promise<void>((resolve) => child.once('close', () => resolve())),
     );
     for (const child of this.children.values()) child.kill('SIGTERM');
-    const killer = setTimeout(() => {
+    const killTimer = setTimeout(() => {
       for (const child of this.children.values()) child.kill('SIGKILL');
-    }, STOP_MS);
-    await Promise.all(ends);
-    clearTimeout(killer);
+    }, STOP_TIMEOUT_MS);
+    await Promise.all(exits);
+    clearTimeout(killTimer);
   }
 }

@@ -17,11 +17,11 @@ import { ownManagerAddress, reachableHost } from '../../rpc/placement/manager-ad
 import { hostPort, isLoopback } from '../../rpc/security/credentials.js';
 import { loadConfig } from '../../runtime/config.js';
 import { decodeText } from '../../runtime/config-parsing.js';
-import { type PlannedFile, planFile, writePrivately } from '../config/config-file.js';
+import { type PlannedFile, planConfigFile, writePrivateFile } from '../config/config-file.js';
 
 /** The settings that the launcher decides. */
 export interface LaunchSettings {
-  readonly folder: string;
+  readonly directory: string;
   /** Undefined: the nodes carry PM. */
   readonly pm: Readonly<Record<string, unknown>> | undefined;
   readonly nodes: readonly (Readonly<Record<string, unknown>> & { readonly name: string })[];
@@ -39,48 +39,64 @@ export interface LaunchPlan {
 }
 
 /** Rejects with one line that says what to change. Writes nothing. */
-export async function planLaunch(settings: LaunchSettings, given: Environment): Promise<LaunchPlan> {
-  const { folder } = settings;
-  const tokenPath = join(folder, 'cluster-token');
+export async function planLaunch(settings: LaunchSettings, environment: Environment): Promise<LaunchPlan> {
+  const { directory } = settings;
+  const tokenPath = join(directory, 'cluster-token');
   const isNew = !existsSync(tokenPath);
   const token = isNew ? `${randomBytes(24).toString('base64url')}\n` : decodeText(await readFile(tokenPath));
   // Its file may not be there yet.
-  const hasOwnToken = given.TALUS_CLUSTER_TOKEN !== undefined || given.TALUS_CLUSTER_TOKEN_FILE !== undefined;
-  const env = hasOwnToken ? given : { ...given, TALUS_CLUSTER_TOKEN: token.trim() };
+  const hasOwnToken =
+    environment.TALUS_CLUSTER_TOKEN !== undefined || environment.TALUS_CLUSTER_TOKEN_FILE !== undefined;
+  const env = hasOwnToken ? environment : { ...environment, TALUS_CLUSTER_TOKEN: token.trim() };
   const shared = { 'cluster-token-file': tokenPath };
-  const plan = await (settings.pm === undefined ? planCarried : planApart)(settings, shared, env);
+  const plan = await (settings.pm === undefined ? planWithBuiltInPm : planWithSeparatePm)(
+    settings,
+    shared,
+    env,
+  );
   return isNew ? { ...plan, files: [{ path: tokenPath, text: token }, ...plan.files] } : plan;
 }
 
 /** PM is a process of its own. */
-async function planApart(settings: LaunchSettings, shared: object, env: Environment): Promise<LaunchPlan> {
-  const pmFile = await planFile(join(settings.folder, 'pm-1', 'pm.yaml'), { ...settings.pm, ...shared });
+async function planWithSeparatePm(
+  settings: LaunchSettings,
+  shared: object,
+  env: Environment,
+): Promise<LaunchPlan> {
+  const pmFile = await planConfigFile(join(settings.directory, 'pm-1', 'pm.yaml'), {
+    ...settings.pm,
+    ...shared,
+  });
   const pm = loadConfig(pmConfigSchema, { file: pmFile.path, text: pmFile.text, env });
   const pmAddresses = [hostPort(reachableHost(pm.host), pm.port)];
   const { files, nodes } = await planNodes(settings, { pm: pmAddresses, ...shared }, env);
-  checkTogether(pmAddresses, nodes);
+  checkConsistency(pmAddresses, nodes);
   if (pm.bootstrapNodes > nodes.length)
     throw new Error(
       `the cluster would wait for ${pm.bootstrapNodes} nodes, and ${nodes.length} are started: unset TALUS_BOOTSTRAP_NODES`,
     );
   const claims = [
-    { host: pm.host, port: pm.port, who: 'pm-1', what: 'the gRPC port' },
-    { host: pm.host, port: pm.httpPort ?? pm.port + 1, who: 'pm-1', what: 'the HTTP port' },
+    { host: pm.host, port: pm.port, processName: 'pm-1', purpose: 'the gRPC port' },
+    { host: pm.host, port: pm.httpPort ?? pm.port + 1, processName: 'pm-1', purpose: 'the HTTP port' },
   ];
-  await checkPorts([...claims, ...nodes.flatMap(claimsOf)], env);
+  await checkPorts([...claims, ...nodes.flatMap(portClaims)], env);
   return { pm, pmAddresses, files: [pmFile, ...files] };
 }
 
 /** The nodes carry PM, and found the cluster together (node/disk/bootstrap.ts). */
-async function planCarried(settings: LaunchSettings, shared: object, env: Environment): Promise<LaunchPlan> {
-  const carried = { manager: true, bootstrap: true, ...shared };
+async function planWithBuiltInPm(
+  settings: LaunchSettings,
+  shared: object,
+  env: Environment,
+): Promise<LaunchPlan> {
+  const builtIn = { manager: true, bootstrap: true, ...shared };
   // Each file names the managers of all nodes, whose addresses follow from the other settings.
-  const pmAddresses = (await planNodes(settings, carried, env)).nodes.map(ownManagerAddress);
-  const { files, nodes } = await planNodes(settings, { pm: pmAddresses, ...carried }, env);
-  checkTogether(pmAddresses, nodes);
+  const pmAddresses = (await planNodes(settings, builtIn, env)).nodes.map(ownManagerAddress);
+  const { files, nodes } = await planNodes(settings, { pm: pmAddresses, ...builtIn }, env);
+  checkConsistency(pmAddresses, nodes);
   if (!nodes.every(({ bootstrap }) => bootstrap))
     throw new Error('the nodes would not found a cluster: unset TALUS_BOOTSTRAP');
-  await checkPorts(nodes.flatMap(claimsOf), env);
+  await checkPorts(nodes.flatMap(portClaims), env);
   return { pm: nodes[0]!, pmAddresses, files };
 }
 
@@ -90,8 +106,12 @@ async function planNodes(
   env: Environment,
 ): Promise<{ readonly files: readonly PlannedFile[]; readonly nodes: readonly NodeConfig[] }> {
   const files = await Promise.all(
-    settings.nodes.map((own) =>
-      planFile(join(settings.folder, own.name, 'node.yaml'), { ...own, ...shared }, ON_ONE_MACHINE),
+    settings.nodes.map((nodeSettings) =>
+      planConfigFile(
+        join(settings.directory, nodeSettings.name, 'node.yaml'),
+        { ...nodeSettings, ...shared },
+        SHARED_MACHINE_DEFAULTS,
+      ),
     ),
   );
   const nodes = files.map(({ path, text }) => loadConfig(nodeConfigSchema, { file: path, text, env }));
@@ -99,17 +119,18 @@ async function planNodes(
 }
 
 export async function writePlan({ files }: LaunchPlan): Promise<void> {
-  for (const file of files) await writePrivately(file);
+  for (const file of files) await writePrivateFile(file);
 }
 
 /**
  * For nodes that share a machine's cores. They keep each other waiting, so silence proves less. And a follower that isn't needed for the majority
  * takes less from the others when it gets many entries at a time.
  */
-const ON_ONE_MACHINE = { 'election-timeout-ms': 2000, 'peer-silence-ms': 3000, 'spare-send-ms': 10 };
+const SHARED_MACHINE_DEFAULTS = { 'election-timeout-ms': 2000, 'peer-silence-ms': 3000, 'spare-send-ms': 10 };
 
-function checkTogether(pmAddresses: readonly string[], nodes: readonly NodeConfig[]): void {
-  const isForeign = (address: string): boolean => !pmAddresses.some((own) => isSame(address, own));
+function checkConsistency(pmAddresses: readonly string[], nodes: readonly NodeConfig[]): void {
+  const isForeign = (address: string): boolean =>
+    !pmAddresses.some((pmAddress) => isSameAddress(address, pmAddress));
   const foreign = nodes.flatMap((node) => node.pm).find(isForeign);
   if (foreign !== undefined)
     throw new Error(
@@ -121,14 +142,14 @@ function checkTogether(pmAddresses: readonly string[], nodes: readonly NodeConfi
 }
 
 /** Whether two addresses are the same: loopback has several names. */
-function isSame(address: string, other: string): boolean {
-  const [at, otherAt] = [address, other].map((each) => each.lastIndexOf(':')) as [number, number];
+function isSameAddress(address: string, other: string): boolean {
+  const [at, otherAt] = [address, other].map((text) => text.lastIndexOf(':')) as [number, number];
   if (address.slice(at) !== other.slice(otherAt)) return false;
   const [host, otherHost] = [address.slice(0, at), other.slice(0, otherAt)];
   return host === otherHost || (isLoopback(host) && isLoopback(otherHost));
 }
 
-const SHARED_PORTS = [
+const PORT_VARIABLES = [
   'TALUS_CLUSTER_PORT',
   'TALUS_PEER_PORT',
   'TALUS_HTTP_PORT',
@@ -137,31 +158,32 @@ const SHARED_PORTS = [
 ] as const;
 
 /** A port that a process will listen on. */
-interface Claim {
+interface PortClaim {
   readonly host: string;
   readonly port: number;
-  readonly who: string;
-  readonly what: string;
+  readonly processName: string;
+  readonly purpose: string;
 }
 
-function claimsOf(node: NodeConfig): readonly Claim[] {
-  const { host, name: who } = node;
-  return Object.entries(namedPorts(node)).map(([what, port]) => ({ host, port, who, what }));
+function portClaims(node: NodeConfig): readonly PortClaim[] {
+  const { host, name: processName } = node;
+  return Object.entries(namedPorts(node)).map(([purpose, port]) => ({ host, port, processName, purpose }));
 }
 
 /** Refuses ports that two of the processes, or another program, use: the failure would be hard to understand later. */
-async function checkPorts(claims: readonly Claim[], env: Environment): Promise<void> {
+async function checkPorts(claims: readonly PortClaim[], env: Environment): Promise<void> {
   const used = new Map<number, string>();
-  const variables = SHARED_PORTS.filter((name) => env[name] !== undefined);
+  const variables = PORT_VARIABLES.filter((name) => env[name] !== undefined);
   const remedy =
     variables.length === 0 ? 'choose another --port or --pm-port' : `unset ${variables.join(' and ')}`;
-  for (const { port, who, what } of claims) {
+  for (const { port, processName, purpose } of claims) {
     const other = used.get(port);
     if (other !== undefined)
-      throw new Error(`port ${port} is both ${other} and ${what} of ${who}: ${remedy}`);
+      throw new Error(`port ${port} is both ${other} and ${purpose} of ${processName}: ${remedy}`);
     if (port > 65535)
-      throw new Error(`port ${port} (${what} of ${who}) is beyond 65535: choose a lower --port`);
-    used.set(port, `${what} of ${who}`);
+      throw new Error(`port ${port} (${purpose} of ${processName}) is beyond 65535: choose a lower --port`);
+    used.set(port, `${purpose} of ${processName}`);
   }
-  for (const { host, port, who, what } of claims) await requireFreePort(`${who}: ${what}`, host, port);
+  for (const { host, port, processName, purpose } of claims)
+    await requireFreePort(`${processName}: ${purpose}`, host, port);
 }

@@ -41,10 +41,10 @@ export interface LocalCluster {
 const PM_OFFSET = 500;
 const NODES_MAX = 64;
 /** First port to try: Linux uses higher ones for outgoing connections. */
-const PORTS_FROM = 10_000;
-const PORTS_TO = 32_000;
+const RANDOM_PORT_MIN = 10_000;
+const RANDOM_PORT_MAX = 32_000;
 const ATTEMPTS_MAX = 20;
-const OUTPUT_KEPT_MAX = 16_384;
+const OUTPUT_TAIL_MAX = 16_384;
 
 /** Resolves when every slot has a leader. Rejects with the command's own error when it can't start. */
 export async function startCluster(options: LocalClusterOptions = {}): Promise<LocalCluster> {
@@ -52,77 +52,80 @@ export async function startCluster(options: LocalClusterOptions = {}): Promise<L
   if (!Number.isInteger(nodes) || nodes < 1 || nodes > NODES_MAX)
     throw new Error(`nodes: ${nodes} is not valid, expected an integer from 1 to ${NODES_MAX}`);
   const dataDir = options.dataDir ?? (await mkdtemp(join(tmpdir(), 'talus-')));
-  const discard = async (): Promise<void> => {
+  const removeTemporaryData = async (): Promise<void> => {
     if (options.dataDir === undefined) await rm(dataDir, { recursive: true, force: true });
   };
   for (let attempt = 1; ; attempt++) {
-    const first = port ?? randomInt(PORTS_FROM, PORTS_TO);
+    const firstPort = port ?? randomInt(RANDOM_PORT_MIN, RANDOM_PORT_MAX);
     try {
-      return await launch({ ...options, nodes, dataDir, port: first }, discard);
-    } catch (why) {
-      const isTaken = port === undefined && /EADDRINUSE/.test(String(why));
-      if (isTaken && attempt < ATTEMPTS_MAX) continue;
-      await discard();
-      throw why;
+      return await launch({ ...options, nodes, dataDir, port: firstPort }, removeTemporaryData);
+    } catch (error) {
+      const isPortInUse = port === undefined && /EADDRINUSE/.test(String(error));
+      if (isPortInUse && attempt < ATTEMPTS_MAX) continue;
+      await removeTemporaryData();
+      throw error;
     }
   }
 }
 
 /** The command stops when its standard input ends, and so with this process. No load balancer is here that would need time to notice. */
-const OWN_VARIABLES = { TALUS_STOP_WITH_STDIN: '1', TALUS_DRAIN_NOTICE_MS: '0' };
+const CHILD_VARIABLES = { TALUS_STOP_WITH_STDIN: '1', TALUS_DRAIN_NOTICE_MS: '0' };
 
-type Launch = LocalClusterOptions & Required<Pick<LocalClusterOptions, 'nodes' | 'port' | 'dataDir'>>;
+type LaunchOptions = LocalClusterOptions & Required<Pick<LocalClusterOptions, 'nodes' | 'port' | 'dataDir'>>;
 
-async function launch(options: Launch, discard: () => Promise<void>): Promise<LocalCluster> {
+async function launch(
+  options: LaunchOptions,
+  removeTemporaryData: () => Promise<void>,
+): Promise<LocalCluster> {
   const { nodes, slots, port, dataDir } = options;
   const pmPort = port + PM_OFFSET;
-  const words = ['--nodes', nodes, '--port', port, '--pm-port', pmPort, '--data-dir', dataDir];
-  const command = spawn(
+  const args = ['--nodes', nodes, '--port', port, '--pm-port', pmPort, '--data-dir', dataDir];
+  const child = spawn(
     process.execPath,
-    [join(packageRoot(), 'bin', 'talus.js'), 'start', ...[...words, ...slotWords(slots)].map(String)],
-    { stdio: ['pipe', 'pipe', 'pipe'], env: { ...foreignVariables(), ...OWN_VARIABLES } },
+    [join(packageRoot(), 'bin', 'talus.js'), 'start', ...[...args, ...slotArgs(slots)].map(String)],
+    { stdio: ['pipe', 'pipe', 'pipe'], env: { ...environmentWithoutTalus(), ...CHILD_VARIABLES } },
   );
-  const ended = new Promise<void>((resolve) => command.once('close', () => resolve()));
-  await untilReady(command);
-  keepAwake(command, 'unref');
+  const exited = new Promise<void>((resolve) => child.once('close', () => resolve()));
+  await waitUntilReady(child);
+  setHandleRef(child, 'unref');
   const ports = Array.from({ length: nodes }, (_, at) => port + at);
   return {
     url: `redis://127.0.0.1:${port}`,
     ports,
-    clusterPorts: ports.map((one) => one + 100),
+    clusterPorts: ports.map((respPort) => respPort + 100),
     pm: `127.0.0.1:${pmPort}`,
     dataDir,
     stop: async () => {
-      keepAwake(command, 'ref');
-      command.kill('SIGTERM');
-      await ended;
-      await discard();
+      setHandleRef(child, 'ref');
+      child.kill('SIGTERM');
+      await exited;
+      await removeTemporaryData();
     },
   };
 }
 
-function slotWords(slots: number | undefined): readonly (string | number)[] {
+function slotArgs(slots: number | undefined): readonly (string | number)[] {
   return slots === undefined ? [] : ['--slots', slots];
 }
 
-function foreignVariables(): NodeJS.ProcessEnv {
+function environmentWithoutTalus(): NodeJS.ProcessEnv {
   return Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('TALUS_')));
 }
 
-function untilReady(command: ChildProcess): Promise<void> {
+function waitUntilReady(child: ChildProcess): Promise<void> {
   return new Promise((resolve, reject) => {
-    let said = '';
-    let complained = '';
-    command.stdout!.on('data', (chunk: Buffer) => {
-      said = (said + chunk.toString()).slice(-OUTPUT_KEPT_MAX);
-      if (/: ready$/m.test(said)) resolve();
+    let stdout = '';
+    let stderr = '';
+    child.stdout!.on('data', (chunk: Buffer) => {
+      stdout = (stdout + chunk.toString()).slice(-OUTPUT_TAIL_MAX);
+      if (/: ready$/m.test(stdout)) resolve();
     });
-    command.stderr!.on('data', (chunk: Buffer) => {
-      complained = (complained + chunk.toString()).slice(-OUTPUT_KEPT_MAX);
+    child.stderr!.on('data', (chunk: Buffer) => {
+      stderr = (stderr + chunk.toString()).slice(-OUTPUT_TAIL_MAX);
     });
-    command.once('error', reject);
-    command.once('close', (code, signal) =>
-      reject(new Error(complained.trim() || `talus start ended before it was ready (${signal ?? code})`)),
+    child.once('error', reject);
+    child.once('close', (code, signal) =>
+      reject(new Error(stderr.trim() || `talus start ended before it was ready (${signal ?? code})`)),
     );
   });
 }
@@ -130,8 +133,8 @@ function untilReady(command: ChildProcess): Promise<void> {
 /**
  * Lets a program end that never calls `stop`: the cluster then ends with it. A program that waits for `stop` must not end before that.
  */
-function keepAwake(command: ChildProcess, how: 'ref' | 'unref'): void {
-  command[how]();
+function setHandleRef(child: ChildProcess, method: 'ref' | 'unref'): void {
+  child[method]();
   // Pipes are sockets, which Node's types don't say.
-  for (const pipe of [command.stdin, command.stdout, command.stderr]) (pipe as Socket | null)?.[how]();
+  for (const pipe of [child.stdin, child.stdout, child.stderr]) (pipe as Socket | null)?.[method]();
 }

@@ -7,23 +7,24 @@ import { type Env, pause } from '../../runtime/env.js';
 
 const POLL_MS = 500;
 /** npm, its shell, this process. */
-const GENERATIONS = 2;
+const ANCESTOR_DEPTH_MAX = 2;
 
 /** Resolves when the npm that runs this command has ended; never where there is none, or its script left this command in the background. */
-export async function npmEnd(
+export async function waitForNpmExit(
   env: Pick<Env, 'after'>,
   { npm_lifecycle_script: script }: NodeJS.ProcessEnv = process.env,
 ): Promise<void> {
-  const npm = script === undefined || /(^|[^&])&([^&]|$)/.test(script) ? undefined : await npmAbove();
-  if (npm === undefined) return new Promise(() => {});
-  while (await isNpm(npm)) await pause(env, POLL_MS);
+  const npmPid =
+    script === undefined || /(^|[^&])&([^&]|$)/.test(script) ? undefined : await findNpmAncestor();
+  if (npmPid === undefined) return new Promise(() => {});
+  while (await isNpm(npmPid)) await pause(env, POLL_MS);
 }
 
-async function npmAbove(): Promise<number | undefined> {
+async function findNpmAncestor(): Promise<number | undefined> {
   let pid = process.ppid;
-  for (let generation = 1; generation <= GENERATIONS; generation++) {
+  for (let depth = 1; depth <= ANCESTOR_DEPTH_MAX; depth++) {
     if (await isNpm(pid)) return pid;
-    const [, parent] = /^PPid:\s*(\d+)$/m.exec(await factOf(pid, 'status')) ?? [];
+    const [, parent] = /^PPid:\s*(\d+)$/m.exec(await readProcFile(pid, 'status')) ?? [];
     pid = Number(parent);
   }
   return undefined;
@@ -31,10 +32,10 @@ async function npmAbove(): Promise<number | undefined> {
 
 /** Recognizes npm by its process title, which an ended process no longer has. */
 async function isNpm(pid: number): Promise<boolean> {
-  return /^np[mx]\b/.test(await factOf(pid, 'cmdline'));
+  return /^np[mx]\b/.test(await readProcFile(pid, 'cmdline'));
 }
 
 /** A file of /proc; empty when the system has no such files, or no such process. */
-function factOf(pid: number, name: string): Promise<string> {
+function readProcFile(pid: number, name: string): Promise<string> {
   return readFile(`/proc/${pid}/${name}`, 'utf8').catch(() => '');
 }

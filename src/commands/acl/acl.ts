@@ -3,24 +3,24 @@
  * this node.
  */
 import { array, bulk, error, integer, map, OK, type Reply } from '../../resp/reply.js';
-import { integerArgument, isWord } from '../core/arguments.js';
-import { CONNECTION_FLAGS, traits } from '../core/command-flags.js';
-import type { Catalogue } from '../core/command-registry.js';
-import { type Args, CommandError, type LocalRow } from '../core/command-spec.js';
-import { quoted, wrongSubcommandUse } from '../core/errors.js';
-import { forOperators } from '../core/operator-only.js';
+import { integerArgument, isKeyword } from '../core/arguments.js';
+import { CONNECTION_FLAGS, flagsAndCategories } from '../core/command-flags.js';
+import type { CommandRegistry } from '../core/command-registry.js';
+import { type Args, CommandError, type LocalCommand } from '../core/command-spec.js';
+import { quoteArg, wrongSubcommandUse } from '../core/errors.js';
+import { operatorOnly } from '../core/operator-only.js';
 import { helpReply } from '../core/text-replies.js';
 import type { Session } from '../server/session.js';
 import { CATEGORIES } from './selector.js';
-import { userRows } from './users.js';
+import { userCommands } from './users.js';
 
-const PLAIN = { group: 'server', ...traits([], CONNECTION_FLAGS) } as const;
-const ADMIN = { group: 'server', ...traits([], ['admin', ...CONNECTION_FLAGS]) } as const;
-const GIVEN_DEFAULT = 10;
+const PLAIN = { group: 'server', ...flagsAndCategories([], CONNECTION_FLAGS) } as const;
+const ADMIN = { group: 'server', ...flagsAndCategories([], ['admin', ...CONNECTION_FLAGS]) } as const;
+const DEFAULT_LOG_COUNT = 10;
 const PASSWORD_BITS = 256;
 const PASSWORD_BITS_MAX = 4096;
 
-export function aclRow(catalogue: () => Catalogue): LocalRow {
+export function aclCommand(registry: () => CommandRegistry): LocalCommand {
   return {
     name: 'acl',
     summary: 'A container for Access List Control commands.',
@@ -28,13 +28,13 @@ export function aclRow(catalogue: () => Catalogue): LocalRow {
     group: 'server',
     complexity: 'Depends on subcommand.',
     arity: -2,
-    ...traits([], []),
-    subcommands: [...userRows(catalogue), catRow(catalogue), genpass, help, load, log, save, whoami],
+    ...flagsAndCategories([], []),
+    subcommands: [...userCommands(registry), catCommand(registry), genpass, help, load, log, save, whoami],
     local: (_session, args) => error(wrongSubcommandUse('acl', args[1]!)),
   };
 }
 
-function catRow(catalogue: () => Catalogue): LocalRow {
+function catCommand(registry: () => CommandRegistry): LocalCommand {
   return {
     name: 'acl|cat',
     summary: 'Lists the ACL categories, or the commands inside a category.',
@@ -44,13 +44,13 @@ function catRow(catalogue: () => Catalogue): LocalRow {
     ...PLAIN,
     local(_session, args) {
       if (args.length > 3) return error(wrongSubcommandUse('acl', args[1]!));
-      const [, , word] = args;
-      if (word === undefined) return array(CATEGORIES.map(bulk));
-      const category = CATEGORIES.find((name) => isWord(word, name));
-      if (category === undefined) return error(`ERR Unknown category '${quoted(word)}'`);
-      const rows = catalogue().rows.flatMap((row) => [row, ...(row.subcommands ?? [])]);
+      const [, , categoryArg] = args;
+      if (categoryArg === undefined) return array(CATEGORIES.map(bulk));
+      const category = CATEGORIES.find((name) => isKeyword(categoryArg, name));
+      if (category === undefined) return error(`ERR Unknown category '${quoteArg(categoryArg)}'`);
+      const specs = registry().specs.flatMap((spec) => [spec, ...(spec.subcommands ?? [])]);
       return array(
-        rows.filter(({ categories }) => categories.includes(category)).map(({ name }) => bulk(name)),
+        specs.filter(({ categories }) => categories.includes(category)).map(({ name }) => bulk(name)),
       );
     },
   };
@@ -70,7 +70,7 @@ const genpass = {
     const expected = `the number of bits for the output password, a positive number up to ${PASSWORD_BITS_MAX}`;
     return error(`ERR ACL GENPASS argument must be ${expected}`);
   },
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
 const whoami = {
   name: 'acl|whoami',
@@ -79,8 +79,8 @@ const whoami = {
   complexity: 'O(1)',
   arity: 2,
   ...PLAIN,
-  local: (session) => bulk(session.current.user),
-} as const satisfies LocalRow;
+  local: (session) => bulk(session.context.user),
+} as const satisfies LocalCommand;
 
 const log = {
   name: 'acl|log',
@@ -89,16 +89,16 @@ const log = {
   complexity: 'O(N) with N being the number of entries shown.',
   arity: -2,
   ...ADMIN,
-  local: forOperators(showLog),
-} as const satisfies LocalRow;
+  local: operatorOnly(showLog),
+} as const satisfies LocalCommand;
 
 function showLog({ node }: Session, args: Args): Reply {
   if (args.length > 3) return error(wrongSubcommandUse('acl', args[1]!));
-  if (args[2] !== undefined && isWord(args[2], 'reset')) {
+  if (args[2] !== undefined && isKeyword(args[2], 'reset')) {
     node.deniedAccesses.reset();
     return OK;
   }
-  const count = args[2] === undefined ? GIVEN_DEFAULT : Math.max(0, Number(integerArgument(args[2])));
+  const count = args[2] === undefined ? DEFAULT_LOG_COUNT : Math.max(0, Number(integerArgument(args[2])));
   return array(
     node.deniedAccesses.newest(count).map((entry) =>
       map([
@@ -118,7 +118,7 @@ function showLog({ node }: Session, args: Args): Reply {
 }
 
 /** A change is on the placement manager's disk before it is answered. */
-function noFile(name: 'load' | 'save', summary: string): LocalRow {
+function unsupportedFileCommand(name: 'load' | 'save', summary: string): LocalCommand {
   const local = (): never => {
     throw new CommandError(
       'ERR This Redis instance is not configured to use an ACL file, and needs none: the cluster keeps its users by itself',
@@ -127,8 +127,8 @@ function noFile(name: 'load' | 'save', summary: string): LocalRow {
   return { name: `acl|${name}`, summary, since: '6.0.0', complexity: 'O(1)', arity: 2, ...ADMIN, local };
 }
 
-const load = noFile('load', 'Refused: there is no ACL file.');
-const save = noFile('save', 'Refused: users are kept by the cluster, without being told.');
+const load = unsupportedFileCommand('load', 'Refused: there is no ACL file.');
+const save = unsupportedFileCommand('save', 'Refused: users are kept by the cluster, without being told.');
 
 const help = {
   name: 'acl|help',
@@ -137,7 +137,7 @@ const help = {
   group: 'server',
   complexity: 'O(1)',
   arity: 2,
-  ...traits([], ['loading', 'stale']),
+  ...flagsAndCategories([], ['loading', 'stale']),
   local: () =>
     helpReply('acl', [
       'CAT [<category>]',
@@ -161,4 +161,4 @@ const help = {
       'WHOAMI',
       '    The user of this connection.',
     ]),
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;

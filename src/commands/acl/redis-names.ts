@@ -2,7 +2,7 @@
  * Commands and categories that Redis knows and this server lacks, up to Redis 8.10 with what it has built in. Rules may name them: those
  * that forbid SHUTDOWN are written for any Redis, and nobody should have to rewrite them.
  */
-const FAMILIES: Readonly<Record<string, string>> = {
+const NAMES_BY_PREFIX: Readonly<Record<string, string>> = {
   '': `asking backup bgrewriteaof bgsave blmovem failover himport lastsave lmovem lolwut migrate replicaof save sdiffcard sflush shutdown
     slaveof sunioncard trimslots xcfgset xidmprecord xnack
     arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset arnext arop arring arscan arseek arset
@@ -21,7 +21,9 @@ const FAMILIES: Readonly<Record<string, string>> = {
 };
 
 const names = new Set(
-  Object.entries(FAMILIES).flatMap(([start, words]) => words.split(/\s+/).map((word) => start + word)),
+  Object.entries(NAMES_BY_PREFIX).flatMap(([prefix, suffixes]) =>
+    suffixes.split(/\s+/).map((suffix) => prefix + suffix),
+  ),
 );
 
 /** Whether Redis has the command. `name` is its full name in lower case: `shutdown`, `cluster|meet`. */
@@ -31,7 +33,7 @@ export function isKnownToRedis(name: string): boolean {
 
 /** Whether rules may allow it with certain first arguments only, as `shutdown|nosave`. */
 export function takesFirstArgument(name: string): boolean {
-  return names.has(name) && !name.includes('|') && FAMILIES[`${name}|`] === undefined;
+  return names.has(name) && !name.includes('|') && NAMES_BY_PREFIX[`${name}|`] === undefined;
 }
 
 export const REDIS_CATEGORIES = ['search', 'timeseries'];

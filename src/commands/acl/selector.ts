@@ -5,7 +5,7 @@
  * knows other commands; permissions.ts makes out what it comes to.
  */
 
-import type { Catalogue } from '../core/command-registry.js';
+import type { CommandRegistry } from '../core/command-registry.js';
 import { CommandError } from '../core/command-spec.js';
 import { isKnownToRedis, REDIS_CATEGORIES, takesFirstArgument } from './redis-names.js';
 
@@ -26,7 +26,7 @@ export interface Selector {
   readonly commands: readonly string[];
 }
 
-export const NO_RIGHTS: Selector = { keys: [], channels: [], allCommands: false, commands: [] };
+export const EMPTY_SELECTOR: Selector = { keys: [], channels: [], allCommands: false, commands: [] };
 
 const SYNTAX = 'Syntax error';
 const UNKNOWN = 'Unknown command or category name in ACL';
@@ -35,7 +35,7 @@ const ADDED_TO_ALL = (what: string, option: string, reset: string): string =>
   `Try '${reset}' to start with an empty list of ${what}`;
 
 /** Throws a CommandError whose text says what is wrong with the rule. `catalogue` undefined: it was checked when it was given. */
-export function withRule(selector: Selector, rule: string, catalogue: Catalogue | undefined): Selector {
+export function applyRule(selector: Selector, rule: string, registry: CommandRegistry | undefined): Selector {
   switch (rule.toLowerCase()) {
     case 'allkeys':
     case '~*':
@@ -58,66 +58,66 @@ export function withRule(selector: Selector, rule: string, catalogue: Catalogue 
     case '~':
       return withKeys(selector, { pattern: rule.slice(1), reads: true, writes: true });
     case '%':
-      return withKeys(selector, keyPattern(rule));
+      return withKeys(selector, parseKeyPattern(rule));
     case '&':
       return withChannel(selector, rule.slice(1));
     case '+':
     case '-':
-      return withCommand(selector, catalogue === undefined ? rule : checkedCommand(rule, catalogue));
+      return withCommand(selector, registry === undefined ? rule : normalizeCommandRule(rule, registry));
     default:
       throw new CommandError(SYNTAX);
   }
 }
 
 /** `%R~a*` */
-function keyPattern(rule: string): KeyPattern {
-  const [whole, access = '', pattern = ''] = /^%([RW]{1,2})~(.*)$/is.exec(rule) ?? [];
+function parseKeyPattern(rule: string): KeyPattern {
+  const [match, access = '', pattern = ''] = /^%([RW]{1,2})~(.*)$/is.exec(rule) ?? [];
   const kinds = access.toUpperCase();
-  if (whole === undefined || kinds === 'RR' || kinds === 'WW') throw new CommandError(SYNTAX);
+  if (match === undefined || kinds === 'RR' || kinds === 'WW') throw new CommandError(SYNTAX);
   return { pattern, reads: kinds.includes('R'), writes: kinds.includes('W') };
 }
 
 function withKeys(selector: Selector, added: KeyPattern): Selector {
   const { keys } = selector;
   if (keys === 'all') throw new CommandError(ADDED_TO_ALL('patterns', 'allkeys', 'resetkeys'));
-  if (hasBlank(added.pattern)) throw new CommandError(SYNTAX);
+  if (hasWhitespaceOrNul(added.pattern)) throw new CommandError(SYNTAX);
   if (!keys.some(({ pattern }) => pattern === added.pattern)) return { ...selector, keys: [...keys, added] };
-  const both = keys.map((one) => {
-    if (one.pattern !== added.pattern) return one;
-    return { ...one, reads: one.reads || added.reads, writes: one.writes || added.writes };
+  const merged = keys.map((existing) => {
+    if (existing.pattern !== added.pattern) return existing;
+    return { ...existing, reads: existing.reads || added.reads, writes: existing.writes || added.writes };
   });
-  return { ...selector, keys: both };
+  return { ...selector, keys: merged };
 }
 
 function withChannel(selector: Selector, channel: string): Selector {
   const { channels } = selector;
   if (channels === 'all') throw new CommandError(ADDED_TO_ALL('channels', 'allchannels', 'resetchannels'));
-  if (hasBlank(channel)) throw new CommandError(SYNTAX);
+  if (hasWhitespaceOrNul(channel)) throw new CommandError(SYNTAX);
   return channels.includes(channel) ? selector : { ...selector, channels: [...channels, channel] };
 }
 
 /** A rule takes the place of what it repeats, turns round or covers. */
 function withCommand(selector: Selector, rule: string): Selector {
   const name = rule.slice(1);
-  const others = selector.commands.filter((one) => {
-    const known = one.slice(1);
-    return known !== name && !known.startsWith(`${name}|`);
+  const others = selector.commands.filter((existing) => {
+    const existingName = existing.slice(1);
+    return existingName !== name && !existingName.startsWith(`${name}|`);
   });
   return { ...selector, commands: [...others, rule] };
 }
 
 /** In the spelling of the catalogue. */
-function checkedCommand(rule: string, catalogue: Catalogue): string {
+function normalizeCommandRule(rule: string, registry: CommandRegistry): string {
   const sign = rule[0]!;
   const name = rule.slice(1).toLowerCase();
   if (name.startsWith('@')) {
     if (![...CATEGORIES, ...REDIS_CATEGORIES].includes(name.slice(1))) throw new CommandError(UNKNOWN);
     return sign + name;
   }
-  if (catalogue.named(name) !== undefined || isKnownToRedis(name)) return sign + name;
+  if (registry.findByName(name) !== undefined || isKnownToRedis(name)) return sign + name;
   const at = name.lastIndexOf('|');
   if (sign === '+' && at < name.length - 1 && takesFirstArgument(name.slice(0, at))) return sign + name;
-  const container = at === -1 || sign === '-' ? undefined : catalogue.named(name.slice(0, at));
+  const container = at === -1 || sign === '-' ? undefined : registry.findByName(name.slice(0, at));
   if (container === undefined) throw new CommandError(UNKNOWN);
   if (container.name.includes('|'))
     throw new CommandError('Allowing first-arg of a subcommand is not supported');
@@ -134,19 +134,19 @@ export const CATEGORIES: readonly string[] = [
 ];
 
 /** Rules are parted by blanks when they are shown. Those of ASCII: characters are bytes here. */
-export const BLANKS = /[ \t\n\v\f\r]+/;
+export const WHITESPACE = /[ \t\n\v\f\r]+/;
 
-export function hasBlank(text: string): boolean {
-  return BLANKS.test(text) || text.includes('\0');
+export function hasWhitespaceOrNul(text: string): boolean {
+  return WHITESPACE.test(text) || text.includes('\0');
 }
 
 // --- shown -------------------------------------------------------------------------------------------------
 
-export function commandsText({ allCommands, commands }: Selector): string {
+export function formatCommandRules({ allCommands, commands }: Selector): string {
   return [allCommands ? '+@all' : '-@all', ...commands].join(' ');
 }
 
-export function keysText({ keys }: Selector): string {
+export function formatKeyRules({ keys }: Selector): string {
   if (keys === 'all') return '~*';
   return keys
     .map(({ pattern, reads, writes }) =>
@@ -155,13 +155,13 @@ export function keysText({ keys }: Selector): string {
     .join(' ');
 }
 
-export function channelsText({ channels }: Selector): string {
+export function formatChannelRules({ channels }: Selector): string {
   return channels === 'all' ? '&*' : channels.map((channel) => `&${channel}`).join(' ');
 }
 
-export function selectorText(selector: Selector): string {
+export function formatSelector(selector: Selector): string {
   const channels = selector.channels === 'all' ? '' : 'resetchannels';
-  return [keysText(selector), channels, channelsText(selector), commandsText(selector)]
+  return [formatKeyRules(selector), channels, formatChannelRules(selector), formatCommandRules(selector)]
     .filter((part) => part !== '')
     .join(' ');
 }

@@ -5,14 +5,14 @@
  * Valkey's `db=0,1`, by number or name; a user that has none named may use all databases, and tables that need no password.
  */
 import type { UserInfo } from '../../cluster/topology.js';
-import type { Catalogue } from '../core/command-registry.js';
+import type { CommandRegistry } from '../core/command-registry.js';
 import { CommandError } from '../core/command-spec.js';
-import { BLANKS, NO_RIGHTS, type Selector, selectorText, withRule } from './selector.js';
+import { applyRule, EMPTY_SELECTOR, formatSelector, type Selector, WHITESPACE } from './selector.js';
 
 export interface User {
-  readonly isOn: boolean;
+  readonly isEnabled: boolean;
   /** Any password lets it in. */
-  readonly needsNone: boolean;
+  readonly isNoPass: boolean;
   readonly skipsSanitizing: boolean;
   /** SHA-256, in hex. */
   readonly passwords: readonly string[];
@@ -23,24 +23,24 @@ export interface User {
 }
 
 export const NEW_USER: User = {
-  isOn: false,
-  needsNone: false,
+  isEnabled: false,
+  isNoPass: false,
   skipsSanitizing: false,
   passwords: [],
-  root: NO_RIGHTS,
+  root: EMPTY_SELECTOR,
   selectors: [],
   tables: undefined,
 };
 
 /** What is left to the default user before anybody takes something from it. */
-export const UNLIMITED_USER: User = {
+export const UNRESTRICTED_USER: User = {
   ...NEW_USER,
-  isOn: true,
+  isEnabled: true,
   root: { keys: 'all', channels: 'all', allCommands: true, commands: [] },
 };
 
-export interface RuleTools {
-  readonly catalogue: Catalogue;
+export interface RuleDeps {
+  readonly registry: CommandRegistry;
   sha256(password: Buffer): string;
 }
 
@@ -49,55 +49,55 @@ const BAD_HASH =
   'The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters';
 
 /** All rules or none: throws a CommandError that names the one that is wrong, but for its secret. */
-export function changedUser(before: User, rules: readonly Buffer[], tools: RuleTools): User {
-  return merged(rules).reduce((user, rule) => {
+export function applyUserRules(before: User, rules: readonly Buffer[], deps: RuleDeps): User {
+  return joinSelectorArgs(rules).reduce((user, rule) => {
     try {
-      return withUserRule(user, rule, tools);
+      return applyUserRule(user, rule, deps);
     } catch (thrown) {
       if (!(thrown instanceof CommandError)) throw thrown;
       const text = rule.toString('latin1');
-      const shown = /^[><#!]/.test(text) ? `${text[0]}(redacted)` : text;
-      throw new CommandError(`ERR Error in ACL SETUSER modifier '${shown}': ${thrown.message}`);
+      const redacted = /^[><#!]/.test(text) ? `${text[0]}(redacted)` : text;
+      throw new CommandError(`ERR Error in ACL SETUSER modifier '${redacted}': ${thrown.message}`);
     }
   }, before);
 }
 
 /** A selector may be spread over several words: from one that opens a parenthesis to one that closes it. */
-function merged(rules: readonly Buffer[]): readonly Buffer[] {
-  const whole: Buffer[] = [];
+function joinSelectorArgs(rules: readonly Buffer[]): readonly Buffer[] {
+  const joined: Buffer[] = [];
   let open: Buffer[] = [];
   for (const rule of rules) {
     const text = rule.toString('latin1');
     if (open.length > 0 || (text.startsWith('(') && !text.endsWith(')'))) {
       open.push(rule);
       if (!text.endsWith(')')) continue;
-      whole.push(Buffer.from(open.map((part) => part.toString('latin1')).join(' '), 'latin1'));
+      joined.push(Buffer.from(open.map((part) => part.toString('latin1')).join(' '), 'latin1'));
       open = [];
-    } else whole.push(rule);
+    } else joined.push(rule);
   }
-  if (open.length === 0) return whole;
+  if (open.length === 0) return joined;
   throw new CommandError(
     `ERR Unmatched parenthesis in acl selector starting at '${open[0]!.toString('latin1')}'.`,
   );
 }
 
-function withUserRule(user: User, rule: Buffer, tools: RuleTools): User {
+function applyUserRule(user: User, rule: Buffer, deps: RuleDeps): User {
   const text = rule.toString('latin1');
   switch (text.toLowerCase()) {
     case '':
       return user;
     case 'on':
-      return { ...user, isOn: true };
+      return { ...user, isEnabled: true };
     case 'off':
-      return { ...user, isOn: false };
+      return { ...user, isEnabled: false };
     case 'skip-sanitize-payload':
       return { ...user, skipsSanitizing: true };
     case 'sanitize-payload':
       return { ...user, skipsSanitizing: false };
     case 'nopass':
-      return { ...user, needsNone: true, passwords: [] };
+      return { ...user, isNoPass: true, passwords: [] };
     case 'resetpass':
-      return { ...user, needsNone: false, passwords: [] };
+      return { ...user, isNoPass: false, passwords: [] };
     case 'clearselectors':
       return { ...user, selectors: [] };
     case 'reset':
@@ -107,76 +107,78 @@ function withUserRule(user: User, rule: Buffer, tools: RuleTools): User {
     case 'resetdbs':
       return { ...user, tables: [] };
   }
-  if (/^[>#<!]/.test(text)) return withPassword(user, rule, tools);
-  if (/^db=/i.test(text)) return { ...user, tables: named(user.tables, text.slice('db='.length)) };
+  if (/^[>#<!]/.test(text)) return applyPasswordRule(user, rule, deps);
+  if (/^db=/i.test(text)) return { ...user, tables: addTables(user.tables, text.slice('db='.length)) };
   if (text.startsWith('(') && text.endsWith(')'))
-    return { ...user, selectors: [...user.selectors, selectorOf(text, tools.catalogue)] };
-  return { ...user, root: withRule(user.root, text, tools.catalogue) };
+    return { ...user, selectors: [...user.selectors, parseSelector(text, deps.registry)] };
+  return { ...user, root: applyRule(user.root, text, deps.registry) };
 }
 
-function selectorOf(text: string, catalogue: Catalogue | undefined): Selector {
+function parseSelector(text: string, registry: CommandRegistry | undefined): Selector {
   const rules = text
     .slice(1, -1)
-    .split(BLANKS)
+    .split(WHITESPACE)
     .filter((rule) => rule !== '');
-  return rules.reduce((selector, rule) => withRule(selector, rule, catalogue), NO_RIGHTS);
+  return rules.reduce((selector, rule) => applyRule(selector, rule, registry), EMPTY_SELECTOR);
 }
 
-function named(tables: readonly string[] = [], words: string): readonly string[] {
-  const names = words.split(',');
+function addTables(tables: readonly string[] = [], list: string): readonly string[] {
+  const names = list.split(',');
   if (names.includes('')) throw new CommandError('Syntax error');
   return [...new Set([...tables, ...names])];
 }
 
-function withPassword(user: User, rule: Buffer, { sha256 }: RuleTools): User {
+function applyPasswordRule(user: User, rule: Buffer, { sha256 }: RuleDeps): User {
   const kind = String.fromCharCode(rule[0]!);
-  const word = rule.subarray(1);
+  const value = rule.subarray(1);
   const isHash = kind === '#' || kind === '!';
-  const hash = isHash ? word.toString('latin1') : sha256(word);
+  const hash = isHash ? value.toString('latin1') : sha256(value);
   if (!HASH.test(hash)) throw new CommandError(BAD_HASH);
-  const others = user.passwords.filter((one) => one !== hash);
+  const others = user.passwords.filter((existing) => existing !== hash);
   const isKnown = others.length < user.passwords.length;
   if (kind === '>' || kind === '#')
-    return { ...user, needsNone: false, passwords: isKnown ? user.passwords : [...others, hash] };
+    return { ...user, isNoPass: false, passwords: isKnown ? user.passwords : [...others, hash] };
   if (!isKnown) throw new CommandError('The password you are trying to remove from the user does not exist');
   return { ...user, passwords: others };
 }
 
 // --- written down ------------------------------------------------------------------------------------------
 
-export function flagsOf({ isOn, needsNone, skipsSanitizing }: User): readonly string[] {
+export function userFlags({ isEnabled, isNoPass, skipsSanitizing }: User): readonly string[] {
   return [
-    isOn ? 'on' : 'off',
-    ...(needsNone ? ['nopass'] : []),
+    isEnabled ? 'on' : 'off',
+    ...(isNoPass ? ['nopass'] : []),
     skipsSanitizing ? 'skip-sanitize-payload' : 'sanitize-payload',
   ];
 }
 
-export function rulesText(user: User): string {
-  return [...flagsOf(user), ...user.passwords.map((hash) => `#${hash}`), rightsText(user)].join(' ');
+export function formatUserRules(user: User): string {
+  return [...userFlags(user), ...user.passwords.map((hash) => `#${hash}`), formatSelectors(user)].join(' ');
 }
 
 /** Without flags and passwords. */
-export function rightsText({ root, selectors }: User): string {
-  return [selectorText(root), ...selectors.map((selector) => `(${selectorText(selector)})`)].join(' ');
+export function formatSelectors({ root, selectors }: User): string {
+  return [formatSelector(root), ...selectors.map((selector) => `(${formatSelector(selector)})`)].join(' ');
 }
 
-export function infoOf(name: string, user: User): UserInfo {
-  return { name, rules: rulesText(user), ...(user.tables && { tables: user.tables }) };
+export function serializeUser(name: string, user: User): UserInfo {
+  return { name, rules: formatUserRules(user), ...(user.tables && { tables: user.tables }) };
 }
 
 /** Commands that this node doesn't know are kept: another one may. */
-export function userOf({ rules, tables }: UserInfo): User {
+export function parseUser({ rules, tables }: UserInfo): User {
   const [text = '', ...selectors] = rules.split(/ (?=\()/);
-  const words = text.split(' ');
-  const isRule = (word: string): boolean => !FLAGS.includes(word) && !word.startsWith('#');
+  const tokens = text.split(' ');
+  const isRule = (token: string): boolean => !FLAGS.includes(token) && !token.startsWith('#');
   return {
-    isOn: words.includes('on'),
-    needsNone: words.includes('nopass'),
-    skipsSanitizing: words.includes('skip-sanitize-payload'),
-    passwords: words.filter((word) => word.startsWith('#')).map((word) => word.slice(1)),
-    root: words.filter(isRule).reduce((selector, rule) => withRule(selector, rule, undefined), NO_RIGHTS),
-    selectors: selectors.map((selector) => selectorOf(selector, undefined)),
+    isEnabled: tokens.includes('on'),
+    isNoPass: tokens.includes('nopass'),
+    skipsSanitizing: tokens.includes('skip-sanitize-payload'),
+    passwords: tokens.filter((token) => token.startsWith('#')).map((token) => token.slice(1)),
+    root: tokens
+      .filter(isRule)
+      .reduce((selector, rule) => applyRule(selector, rule, undefined), EMPTY_SELECTOR),
+    selectors: selectors.map((selector) => parseSelector(selector, undefined)),
     tables,
   };
 }

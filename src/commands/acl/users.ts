@@ -6,32 +6,38 @@
  */
 import type { UserInfo } from '../../cluster/topology.js';
 import { array, bulk, error, integer, map, NULL, OK, type Reply } from '../../resp/reply.js';
-import { isWord } from '../core/arguments.js';
-import { CONNECTION_FLAGS, traits } from '../core/command-flags.js';
-import type { Catalogue } from '../core/command-registry.js';
-import { type Args, CommandError, type LocalRow } from '../core/command-spec.js';
-import { quoted, wrongArity } from '../core/errors.js';
-import { forOperators } from '../core/operator-only.js';
+import { isKeyword } from '../core/arguments.js';
+import { CONNECTION_FLAGS, flagsAndCategories } from '../core/command-flags.js';
+import type { CommandRegistry } from '../core/command-registry.js';
+import { type Args, CommandError, type LocalCommand } from '../core/command-spec.js';
+import { quoteArg, wrongArity } from '../core/errors.js';
+import { operatorOnly } from '../core/operator-only.js';
 import type { UsersView } from '../server/node-admin.js';
 import type { Session } from '../server/session.js';
 import { type Denial, Permissions } from './permissions.js';
-import { channelsText, commandsText, hasBlank, keysText, type Selector } from './selector.js';
 import {
-  changedUser,
-  flagsOf,
-  infoOf,
+  formatChannelRules,
+  formatCommandRules,
+  formatKeyRules,
+  hasWhitespaceOrNul,
+  type Selector,
+} from './selector.js';
+import {
+  applyUserRules,
+  formatUserRules,
   NEW_USER,
-  rulesText,
-  UNLIMITED_USER,
+  parseUser,
+  serializeUser,
+  UNRESTRICTED_USER,
   type User,
-  userOf,
+  userFlags,
 } from './user.js';
 
-const ADMIN = { group: 'server', ...traits([], ['admin', ...CONNECTION_FLAGS]) } as const;
-const DEFAULT = 'default';
+const ADMIN = { group: 'server', ...flagsAndCategories([], ['admin', ...CONNECTION_FLAGS]) } as const;
+const DEFAULT_USER = 'default';
 
-export function userRows(catalogue: () => Catalogue): readonly LocalRow[] {
-  return [deluser(catalogue), dryrun(catalogue), getuser, list, setuser(catalogue), users];
+export function userCommands(registry: () => CommandRegistry): readonly LocalCommand[] {
+  return [deluser(registry), dryrun(registry), getuser, list, setuser(registry), users];
 }
 
 const users = {
@@ -41,8 +47,8 @@ const users = {
   complexity: 'O(N). Where N is the number of configured users.',
   arity: 2,
   ...ADMIN,
-  local: forOperators(({ current }) => array(namesOf(current.users).map(bulk))),
-} as const satisfies LocalRow;
+  local: operatorOnly(({ context }) => array(userNames(context.users).map(bulk))),
+} as const satisfies LocalCommand;
 
 const list = {
   name: 'acl|list',
@@ -51,32 +57,35 @@ const list = {
   complexity: 'O(N). Where N is the number of configured users.',
   arity: 2,
   ...ADMIN,
-  local: forOperators(({ current }) =>
+  local: operatorOnly(({ context }) =>
     array(
-      namesOf(current.users).map((name) => {
-        const user = userNamed(current.users, name)!;
-        const tables = user.tables === undefined ? '' : ` ${tablesText(user.tables)}`;
+      userNames(context.users).map((name) => {
+        const user = findUser(context.users, name)!;
+        const tables = user.tables === undefined ? '' : ` ${formatTables(user.tables)}`;
         return bulk(
-          Buffer.concat([Buffer.from(`user ${name} `), Buffer.from(rulesText(user) + tables, 'latin1')]),
+          Buffer.concat([
+            Buffer.from(`user ${name} `),
+            Buffer.from(formatUserRules(user) + tables, 'latin1'),
+          ]),
         );
       }),
     ),
   ),
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
-function namesOf({ all }: UsersView): readonly string[] {
-  return [...new Set([DEFAULT, ...all.keys()])].sort();
+function userNames({ all }: UsersView): readonly string[] {
+  return [...new Set([DEFAULT_USER, ...all.keys()])].sort();
 }
 
-function tablesText(tables: readonly string[]): string {
+function formatTables(tables: readonly string[]): string {
   return tables.length === 0 ? 'resetdbs' : `db=${tables.join(',')}`;
 }
 
 /** The default user is always there. */
-function userNamed({ all, isDefaultGuarded }: UsersView, name: string): User | undefined {
+function findUser({ all, defaultUserHasPassword }: UsersView, name: string): User | undefined {
   const info = all.get(name);
-  if (name !== DEFAULT) return info && userOf(info);
-  return { ...(info === undefined ? UNLIMITED_USER : userOf(info)), needsNone: !isDefaultGuarded };
+  if (name !== DEFAULT_USER) return info && parseUser(info);
+  return { ...(info === undefined ? UNRESTRICTED_USER : parseUser(info)), isNoPass: !defaultUserHasPassword };
 }
 
 const getuser = {
@@ -86,30 +95,30 @@ const getuser = {
   complexity: 'O(N). Where N is the number of password, command and pattern rules that the user has.',
   arity: 3,
   ...ADMIN,
-  local: forOperators(({ current }, args) => {
-    const user = userNamed(current.users, args[2]!.toString());
+  local: operatorOnly(({ context }, args) => {
+    const user = findUser(context.users, args[2]!.toString());
     if (user === undefined) return NULL;
     const { passwords, root, selectors, tables } = user;
     return map([
-      [bulk('flags'), { kind: 'set', items: flagsOf(user).map(bulk) }],
+      [bulk('flags'), { kind: 'set', items: userFlags(user).map(bulk) }],
       [bulk('passwords'), array(passwords.map(bulk))],
-      ...rights(root),
-      [bulk('selectors'), array(selectors.map((selector) => map(rights(selector))))],
+      ...selectorFields(root),
+      [bulk('selectors'), array(selectors.map((selector) => map(selectorFields(selector))))],
       ...(tables === undefined ? [] : [[bulk('databases'), bulk(tables.join(','))] as const]),
     ]);
   }),
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
-function rights(selector: Selector): (readonly [Reply, Reply])[] {
-  const text = (shown: string): Reply => bulk(Buffer.from(shown, 'latin1'));
+function selectorFields(selector: Selector): (readonly [Reply, Reply])[] {
+  const text = (value: string): Reply => bulk(Buffer.from(value, 'latin1'));
   return [
-    [bulk('commands'), text(commandsText(selector))],
-    [bulk('keys'), text(keysText(selector))],
-    [bulk('channels'), text(channelsText(selector))],
+    [bulk('commands'), text(formatCommandRules(selector))],
+    [bulk('keys'), text(formatKeyRules(selector))],
+    [bulk('channels'), text(formatChannelRules(selector))],
   ];
 }
 
-function setuser(catalogue: () => Catalogue): LocalRow {
+function setuser(registry: () => CommandRegistry): LocalCommand {
   return {
     name: 'acl|setuser',
     summary: 'Creates and modifies an ACL user and its rules, on all nodes.',
@@ -117,51 +126,58 @@ function setuser(catalogue: () => Catalogue): LocalRow {
     complexity: 'O(N). Where N is the number of rules provided.',
     arity: -3,
     ...ADMIN,
-    local: forOperators(async (session, args) => {
+    local: operatorOnly(async (session, args) => {
       const name = args[2]!.toString();
-      if (hasBlank(name)) return error("ERR Usernames can't contain spaces or null characters");
-      const rules = name === DEFAULT ? withoutPasswords(session, args.slice(3)) : args.slice(3);
-      const tools = { catalogue: catalogue(), sha256: session.node.sha256 };
-      await session.current.users.change(name, (known) => {
-        const fresh = name === DEFAULT ? UNLIMITED_USER : NEW_USER;
-        const before = known === undefined ? fresh : userOf(known);
-        const after = infoOf(name, changedUser(before, rules, tools));
-        refuseGrants(session, before.tables, after.tables);
+      if (hasWhitespaceOrNul(name)) return error("ERR Usernames can't contain spaces or null characters");
+      const rules = name === DEFAULT_USER ? checkDefaultUserRules(session, args.slice(3)) : args.slice(3);
+      const deps = { registry: registry(), sha256: session.node.sha256 };
+      await session.context.users.change(name, (existing) => {
+        const initial = name === DEFAULT_USER ? UNRESTRICTED_USER : NEW_USER;
+        const before = existing === undefined ? initial : parseUser(existing);
+        const after = serializeUser(name, applyUserRules(before, rules, deps));
+        checkTableGrants(session, before.tables, after.tables);
         // The default user always exists.
-        const isAsEver =
-          name === DEFAULT && after.tables === undefined && after.rules === rulesText(UNLIMITED_USER);
-        return checked(session.current.users, name, isAsEver ? undefined : sameOr(known, after), catalogue());
+        const isUnrestrictedDefault =
+          name === DEFAULT_USER &&
+          after.tables === undefined &&
+          after.rules === formatUserRules(UNRESTRICTED_USER);
+        return ensureAdminRemains(
+          session.context.users,
+          name,
+          isUnrestrictedDefault ? undefined : reuseIfUnchanged(existing, after),
+          registry(),
+        );
       });
       return OK;
     }),
   };
 }
 
-function sameOr(known: UserInfo | undefined, after: UserInfo): UserInfo {
-  const isSame = known?.rules === after.rules && known.tables?.join() === after.tables?.join();
-  return isSame ? known : after;
+function reuseIfUnchanged(existing: UserInfo | undefined, after: UserInfo): UserInfo {
+  const isSame = existing?.rules === after.rules && existing.tables?.join() === after.tables?.join();
+  return isSame ? existing : after;
 }
 
-const OF_PASSWORDS = /^(?:[>#<!]|resetpass$)/i;
+const PASSWORD_RULE = /^(?:[>#<!]|resetpass$)/i;
 
 /** `nopass` says what is, where table default has none. */
-function withoutPasswords({ current }: Session, rules: Args): Args {
-  const others = rules.filter((rule) => !isWord(rule, 'nopass'));
-  const saysNone = others.length < rules.length;
-  const isOther = others.some((rule) => OF_PASSWORDS.test(rule.toString('latin1')));
-  if (!isOther && !(saysNone && current.users.isDefaultGuarded)) return others;
+function checkDefaultUserRules({ context }: Session, rules: Args): Args {
+  const others = rules.filter((rule) => !isKeyword(rule, 'nopass'));
+  const hasNoPass = others.length < rules.length;
+  const changesPassword = others.some((rule) => PASSWORD_RULE.test(rule.toString('latin1')));
+  if (!changesPassword && !(hasNoPass && context.users.defaultUserHasPassword)) return others;
   throw new CommandError(
     "ERR the default user's password is that of table default: an operator sets it (talus table password default)",
   );
 }
 
 /** Refuses rights to a table that the asking user may not enter. */
-function refuseGrants(
-  { current }: Session,
+function checkTableGrants(
+  { context }: Session,
   before: readonly string[] = [],
   after: readonly string[] = [],
 ): void {
-  const table = after.find((name) => !before.includes(name) && !current.mayGrant(name));
+  const table = after.find((name) => !before.includes(name) && !context.mayGrant(name));
   if (table === undefined) return;
   throw new CommandError(
     `ERR there is no table '${table}', or it has a password that this connection has not shown`,
@@ -169,28 +185,29 @@ function refuseGrants(
 }
 
 /** The change, if after it somebody may still change users. */
-function checked(
+function ensureAdminRemains(
   view: UsersView,
   name: string,
   after: UserInfo | undefined,
-  catalogue: Catalogue,
+  registry: CommandRegistry,
 ): UserInfo | undefined {
-  const others = namesOf(view).filter((one) => one !== name);
-  const changed = name === DEFAULT || after !== undefined ? [name] : [];
-  const mayAdminister = (one: string): boolean => {
-    const info = one === name ? after : view.all.get(one);
-    const user = info === undefined ? (one === DEFAULT ? UNLIMITED_USER : undefined) : userOf(info);
-    if (user === undefined || !user.isOn || user.tables !== undefined) return false;
-    const [row, argv] = [catalogue.named('acl|setuser')!, SETUSER];
-    return new Permissions(one, user, catalogue).denialOf({ row, argv }) === undefined;
+  const others = userNames(view).filter((userName) => userName !== name);
+  const changed = name === DEFAULT_USER || after !== undefined ? [name] : [];
+  const mayAdminister = (userName: string): boolean => {
+    const info = userName === name ? after : view.all.get(userName);
+    const user =
+      info === undefined ? (userName === DEFAULT_USER ? UNRESTRICTED_USER : undefined) : parseUser(info);
+    if (user === undefined || !user.isEnabled || user.tables !== undefined) return false;
+    const [spec, argv] = [registry.findByName('acl|setuser')!, SETUSER];
+    return new Permissions(userName, user, registry).check({ spec, argv }) === undefined;
   };
   if ([...changed, ...others].some(mayAdminister)) return after;
   throw new CommandError('ERR nobody would be left who may change users: make another one that may, first');
 }
 
-const SETUSER = ['acl', 'setuser', 'someone'].map((word) => Buffer.from(word));
+const SETUSER = ['acl', 'setuser', 'someone'].map((arg) => Buffer.from(arg));
 
-function deluser(catalogue: () => Catalogue): LocalRow {
+function deluser(registry: () => CommandRegistry): LocalCommand {
   return {
     name: 'acl|deluser',
     summary: 'Deletes ACL users, and terminates their connections.',
@@ -198,15 +215,15 @@ function deluser(catalogue: () => Catalogue): LocalRow {
     complexity: 'O(1) amortized time considering the typical user.',
     arity: -3,
     ...ADMIN,
-    local: forOperators(async ({ current }, args) => {
+    local: operatorOnly(async ({ context }, args) => {
       const names = args.slice(2).map(String);
-      if (names.includes(DEFAULT)) return error("ERR The 'default' user cannot be removed");
+      if (names.includes(DEFAULT_USER)) return error("ERR The 'default' user cannot be removed");
       let deleted = 0;
       for (const name of names) {
-        if (!current.users.all.has(name)) continue;
-        await current.users.change(
+        if (!context.users.all.has(name)) continue;
+        await context.users.change(
           name,
-          (known) => known && checked(current.users, name, undefined, catalogue()),
+          (existing) => existing && ensureAdminRemains(context.users, name, undefined, registry()),
         );
         deleted++;
       }
@@ -215,7 +232,7 @@ function deluser(catalogue: () => Catalogue): LocalRow {
   };
 }
 
-function dryrun(catalogue: () => Catalogue): LocalRow {
+function dryrun(registry: () => CommandRegistry): LocalCommand {
   return {
     name: 'acl|dryrun',
     summary: 'Simulates the execution of a command by a user, without executing the command.',
@@ -223,23 +240,23 @@ function dryrun(catalogue: () => Catalogue): LocalRow {
     complexity: 'O(1).',
     arity: -4,
     ...ADMIN,
-    local: forOperators(({ current }, args) => {
+    local: operatorOnly(({ context }, args) => {
       const name = args[2]!.toString();
-      const user = userNamed(current.users, name);
-      if (user === undefined) return error(`ERR User '${quoted(args[2]!)}' not found`);
+      const user = findUser(context.users, name);
+      if (user === undefined) return error(`ERR User '${quoteArg(args[2]!)}' not found`);
       const argv = args.slice(3);
-      const row = catalogue().find(argv);
-      if (row === undefined) return error(`ERR Command '${quoted(argv[0]!)}' not found`);
-      const fits = row.arity >= 0 ? argv.length === row.arity : argv.length >= -row.arity;
-      if (!fits) return error(wrongArity(row.name));
-      const denial = new Permissions(name, user, catalogue()).denialOf({ row, argv });
-      return denial === undefined ? OK : bulk(Buffer.from(textOfDenial(name, denial), 'latin1'));
+      const spec = registry().find(argv);
+      if (spec === undefined) return error(`ERR Command '${quoteArg(argv[0]!)}' not found`);
+      const hasValidArity = spec.arity >= 0 ? argv.length === spec.arity : argv.length >= -spec.arity;
+      if (!hasValidArity) return error(wrongArity(spec.name));
+      const denial = new Permissions(name, user, registry()).check({ spec, argv });
+      return denial === undefined ? OK : bulk(Buffer.from(dryRunMessage(name, denial), 'latin1'));
     }),
   };
 }
 
 /** The caller is an operator, and may see the key. */
-function textOfDenial(name: string, { reason, object, text }: Denial): string {
+function dryRunMessage(name: string, { reason, object, text }: Denial): string {
   if (reason === 'command' || text.startsWith('ERR')) return text.slice(text.indexOf(' ') + 1);
   return `User ${name} has no permissions to access the '${object}' ${reason}`;
 }

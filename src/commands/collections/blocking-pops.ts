@@ -5,16 +5,16 @@
  */
 import { array, bulk, NULL_ARRAY, type Reply } from '../../resp/reply.js';
 import type { Txn, View } from '../../slot/model/txn.js';
-import type { Waits } from '../core/blocking-spec.js';
-import { traits } from '../core/command-flags.js';
-import { type Args, CommandError, type WriteRow } from '../core/command-spec.js';
+import type { BlockingSpec } from '../core/blocking-spec.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import { type Args, CommandError, type WriteCommand } from '../core/command-spec.js';
 import { countedKeys, keyAt, keys, keysBetween } from '../core/key-specs.js';
-import { endNamed, MOVING, moveItem } from '../lists/move-and-position.js';
-import { scoredOf } from '../sorted-sets/score.js';
+import { MOVE_SPEC, moveItem, parseListEnd } from '../lists/move-and-position.js';
+import { decodeScoredMember } from '../sorted-sets/score.js';
 import { scoreReply } from '../sorted-sets/zadd.js';
 import { parseLongDouble } from '../util/long-double.js';
-import { isThere, within } from './collection.js';
-import { LIST_ENDS, popItems, popScored, popWanted, SCORE_ENDS } from './multi-pop.js';
+import { elementsInRange, existsAs } from './collection.js';
+import { LIST_ENDS, parseMultiPop, popFromList, popFromSortedSet, SCORE_ENDS } from './multi-pop.js';
 
 const TIMEOUT_MAX_MS = 2 ** 63;
 
@@ -23,51 +23,63 @@ function secondsArgument(bytes: Buffer): number {
   const seconds = parseLongDouble(bytes);
   if (seconds === undefined) throw new CommandError('ERR timeout is not a float or out of range');
   const isNegative = bytes[0] === 45;
-  const size = seconds.kind === 'infinite' ? Number.POSITIVE_INFINITY : sizeOf(seconds);
-  const ms = Math.ceil(isNegative ? -size * 1000 : size * 1000);
+  const magnitude = seconds.kind === 'infinite' ? Number.POSITIVE_INFINITY : absoluteValue(seconds);
+  const ms = Math.ceil(isNegative ? -magnitude * 1000 : magnitude * 1000);
   if (ms >= TIMEOUT_MAX_MS) throw new CommandError('ERR timeout is out of range');
   if (ms < 0) throw new CommandError('ERR timeout is negative');
   return ms === 0 ? Number.POSITIVE_INFINITY : ms;
 }
 
-function sizeOf({ mantissa, exponent }: { readonly mantissa: bigint; readonly exponent: number }): number {
+function absoluteValue({
+  mantissa,
+  exponent,
+}: {
+  readonly mantissa: bigint;
+  readonly exponent: number;
+}): number {
   return Math.abs(Number(mantissa)) * 2 ** exponent;
 }
 
 const LISTS = {
-  queue: () => 'list',
-  stock: (view: View, _args: Args, key: Buffer) =>
+  queueName: () => 'list',
+  availableCount: (view: View, _args: Args, key: Buffer) =>
     view.get(key)?.kind === 'list' ? view.items(key).count : 0,
 } as const;
 
 const SORTED_SETS = {
-  queue: () => 'zset',
-  stock: (view: View, _args: Args, key: Buffer) =>
+  queueName: () => 'zset',
+  availableCount: (view: View, _args: Args, key: Buffer) =>
     view.get(key)?.kind === 'zset' ? view.sorted(key).scores.count : 0,
 } as const;
 
 /** `key ... timeout` */
-const ONE_OF_KEYS = {
+const SINGLE_POP = {
   timeoutMs: (args: Args) => secondsArgument(args.at(-1)!),
-  takes: () => 1,
-  forKeys: (args: Args, places: readonly number[]) => [
+  consumeCount: () => 1,
+  forKeys: (args: Args, keyIndexes: readonly number[]) => [
     args[0]!,
-    ...places.map((place) => args[1 + place]!),
+    ...keyIndexes.map((keyIndex) => args[1 + keyIndex]!),
     args.at(-1)!,
   ],
-} as const satisfies Partial<Waits>;
+} as const satisfies Partial<BlockingSpec>;
 
 /** `timeout numkeys key ... end [COUNT count]` */
-function manyOfKeys(ends: readonly [string, string]) {
+function multiPopBlocking(ends: readonly [string, string]) {
   return {
     timeoutMs: (args: Args) => secondsArgument(args[1]!),
-    takes: (args: Args) => popWanted(args, 2, ends).count,
-    forKeys(args: Args, places: readonly number[]) {
-      const afterKeys = 3 + popWanted(args, 2, ends).keys.length;
-      const some = places.map((place) => args[3 + place]!);
-      return [args[0]!, args[1]!, Buffer.from(String(places.length)), ...some, ...args.slice(afterKeys)];
+    consumeCount: (args: Args) => parseMultiPop(args, 2, ends).count,
+    forKeys(args: Args, keyIndexes: readonly number[]) {
+      const afterKeys = 3 + parseMultiPop(args, 2, ends).keys.length;
+      const selectedKeys = keyIndexes.map((keyIndex) => args[3 + keyIndex]!);
+      return [
+        args[0]!,
+        args[1]!,
+        Buffer.from(String(keyIndexes.length)),
+        ...selectedKeys,
+        ...args.slice(afterKeys),
+      ];
     },
-  } as const satisfies Partial<Waits>;
+  } as const satisfies Partial<BlockingSpec>;
 }
 
 const POPPED_KEYS = keys(keysBetween(1, -2, 'RW', 'access', 'delete'));
@@ -76,7 +88,7 @@ function validateTimeout(args: Args): void {
   secondsArgument(args.at(-1)!);
 }
 
-function popListRow(name: 'blpop' | 'brpop', summary: string): WriteRow {
+function listPopCommand(name: 'blpop' | 'brpop', summary: string): WriteCommand {
   const fromStart = name === 'blpop';
   return {
     name,
@@ -86,12 +98,12 @@ function popListRow(name: 'blpop' | 'brpop', summary: string): WriteRow {
     group: 'list',
     complexity: 'O(N) where N is the number of provided keys.',
     arity: -3,
-    ...traits(['list', 'blocking'], ['write', 'blocking']),
+    ...flagsAndCategories(['list', 'blocking'], ['write', 'blocking']),
     keys: POPPED_KEYS,
-    waits: { ...LISTS, ...ONE_OF_KEYS },
+    blocking: { ...LISTS, ...SINGLE_POP },
     validate: validateTimeout,
     write(txn, args) {
-      const key = firstThere(txn, args.slice(1, -1), 'list');
+      const key = firstExistingKey(txn, args.slice(1, -1), 'list');
       if (key === undefined) return NULL_ARRAY;
       const list = txn.editItems(key);
       const rank = fromStart ? 0 : list.count - 1;
@@ -102,7 +114,7 @@ function popListRow(name: 'blpop' | 'brpop', summary: string): WriteRow {
   };
 }
 
-function popScoredRow(name: 'bzpopmin' | 'bzpopmax', summary: string): WriteRow {
+function sortedSetPopCommand(name: 'bzpopmin' | 'bzpopmax', summary: string): WriteCommand {
   const fromStart = name === 'bzpopmin';
   return {
     name,
@@ -112,17 +124,17 @@ function popScoredRow(name: 'bzpopmin' | 'bzpopmax', summary: string): WriteRow 
     group: 'sorted-set',
     complexity: 'O(log(N)) with N being the number of elements in the sorted set.',
     arity: -3,
-    ...traits(['sortedset', 'blocking'], ['write', 'fast', 'blocking']),
+    ...flagsAndCategories(['sortedset', 'blocking'], ['write', 'fast', 'blocking']),
     keys: POPPED_KEYS,
-    waits: { ...SORTED_SETS, ...ONE_OF_KEYS },
+    blocking: { ...SORTED_SETS, ...SINGLE_POP },
     validate: validateTimeout,
     write(txn, args) {
-      const key = firstThere(txn, args.slice(1, -1), 'zset');
+      const key = firstExistingKey(txn, args.slice(1, -1), 'zset');
       if (key === undefined) return NULL_ARRAY;
       const set = txn.editSorted(key);
       const from = fromStart ? 0 : set.scores.count - 1;
-      const [pair] = within(set.scores, { from, to: from + 1 });
-      const { member, score } = scoredOf(pair!.key);
+      const [pair] = elementsInRange(set.scores, { from, to: from + 1 });
+      const { member, score } = decodeScoredMember(pair!.key);
       set.deleteRange(from, from + 1);
       return array([bulk(key), bulk(member), scoreReply(score)]);
     },
@@ -130,12 +142,12 @@ function popScoredRow(name: 'bzpopmin' | 'bzpopmax', summary: string): WriteRow 
 }
 
 /** A key of another type before it is the user's mistake. */
-function firstThere(txn: Txn, names: readonly Buffer[], kind: 'list' | 'zset'): Buffer | undefined {
+function firstExistingKey(txn: Txn, names: readonly Buffer[], kind: 'list' | 'zset'): Buffer | undefined {
   txn.prefetch(names);
-  return names.find((key) => isThere(txn, key, kind));
+  return names.find((key) => existsAs(txn, key, kind));
 }
 
-const MANY = {
+const MULTI_POP = {
   since: '7.0.0',
   level: 2,
   complexity:
@@ -144,9 +156,9 @@ const MANY = {
   keys: keys(countedKeys(2, ['RW', 'access', 'delete'])),
 } as const;
 
-function validateMany(ends: readonly [string, string]): (args: Args) => void {
+function validateMultiPop(ends: readonly [string, string]): (args: Args) => void {
   return (args) => {
-    popWanted(args, 2, ends);
+    parseMultiPop(args, 2, ends);
     secondsArgument(args[1]!);
   };
 }
@@ -156,90 +168,97 @@ const blmpop = {
   summary:
     'Pops elements from the first of several lists that has any. Blocks until one is available otherwise. Deletes the list if the last element was popped.',
   group: 'list',
-  ...traits(['list', 'blocking'], ['write', 'blocking']),
-  ...MANY,
-  waits: { ...LISTS, ...manyOfKeys(LIST_ENDS) },
-  validate: validateMany(LIST_ENDS),
+  ...flagsAndCategories(['list', 'blocking'], ['write', 'blocking']),
+  ...MULTI_POP,
+  blocking: { ...LISTS, ...multiPopBlocking(LIST_ENDS) },
+  validate: validateMultiPop(LIST_ENDS),
   write(txn, args): Reply {
-    const wanted = popWanted(args, 2, LIST_ENDS);
-    const key = firstThere(txn, wanted.keys, 'list');
-    return key === undefined ? NULL_ARRAY : popItems(txn, key, wanted);
+    const options = parseMultiPop(args, 2, LIST_ENDS);
+    const key = firstExistingKey(txn, options.keys, 'list');
+    return key === undefined ? NULL_ARRAY : popFromList(txn, key, options);
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 const bzmpop = {
   name: 'bzmpop',
   summary:
     'Removes and returns members by score from the first of several sorted sets that has any. Blocks until one is available otherwise. Deletes the sorted set if the last member was popped.',
   group: 'sorted-set',
-  ...traits(['sortedset', 'blocking'], ['write', 'blocking']),
-  ...MANY,
-  waits: { ...SORTED_SETS, ...manyOfKeys(SCORE_ENDS) },
-  validate: validateMany(SCORE_ENDS),
+  ...flagsAndCategories(['sortedset', 'blocking'], ['write', 'blocking']),
+  ...MULTI_POP,
+  blocking: { ...SORTED_SETS, ...multiPopBlocking(SCORE_ENDS) },
+  validate: validateMultiPop(SCORE_ENDS),
   write(txn, args): Reply {
-    const wanted = popWanted(args, 2, SCORE_ENDS);
-    const key = firstThere(txn, wanted.keys, 'zset');
-    return key === undefined ? NULL_ARRAY : popScored(txn, key, wanted);
+    const options = parseMultiPop(args, 2, SCORE_ENDS);
+    const key = firstExistingKey(txn, options.keys, 'zset');
+    return key === undefined ? NULL_ARRAY : popFromSortedSet(txn, key, options);
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 /** A client waits for the source only, not for the list that the element goes to. */
-const ONE_SOURCE = {
+const MOVE_BLOCKING = {
   ...LISTS,
   timeoutMs: (args: Args) => secondsArgument(args.at(-1)!),
   keys: (args: Args) => [args[1]!],
-  takes: () => 1,
-} as const satisfies Waits;
+  consumeCount: () => 1,
+} as const satisfies BlockingSpec;
 
-const MOVED =
+const MOVE_SUMMARY_SUFFIX =
   'Blocks until an element is available otherwise. Deletes the list if the last element was moved.';
 
 const blmove = {
-  ...MOVING,
+  ...MOVE_SPEC,
   name: 'blmove',
-  summary: `Pops an element from a list, pushes it to another list and returns it. ${MOVED}`,
+  summary: `Pops an element from a list, pushes it to another list and returns it. ${MOVE_SUMMARY_SUFFIX}`,
   since: '6.2.0',
   level: 2,
   arity: 6,
-  ...traits(['list', 'blocking'], ['write', 'denyoom', 'blocking']),
+  ...flagsAndCategories(['list', 'blocking'], ['write', 'denyoom', 'blocking']),
   keys: keys(keyAt(1, 'RW', 'access', 'delete'), keyAt(2, 'RW', 'insert')),
-  waits: ONE_SOURCE,
+  blocking: MOVE_BLOCKING,
   validate(args: Args) {
-    endNamed(args[3]!);
-    endNamed(args[4]!);
+    parseListEnd(args[3]!);
+    parseListEnd(args[4]!);
     validateTimeout(args);
   },
-  write: (txn, args) => moveItem(txn, args[1]!, args[2]!, endNamed(args[3]!), endNamed(args[4]!)),
-} as const satisfies WriteRow;
+  write: (txn, args) => moveItem(txn, args[1]!, args[2]!, parseListEnd(args[3]!), parseListEnd(args[4]!)),
+} as const satisfies WriteCommand;
 
 const brpoplpush = {
-  ...MOVING,
+  ...MOVE_SPEC,
   name: 'brpoplpush',
-  summary: `Pops an element from the tail of a list, pushes it to the head of another list and returns it. ${MOVED}`,
+  summary: `Pops an element from the tail of a list, pushes it to the head of another list and returns it. ${MOVE_SUMMARY_SUFFIX}`,
   since: '2.2.0',
   level: 2,
   arity: 4,
-  ...traits(['list', 'blocking'], ['write', 'denyoom', 'blocking']),
-  waits: ONE_SOURCE,
+  ...flagsAndCategories(['list', 'blocking'], ['write', 'denyoom', 'blocking']),
+  blocking: MOVE_BLOCKING,
   validate: validateTimeout,
   write: (txn, args) => moveItem(txn, args[1]!, args[2]!, 'right', 'left'),
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
-const EMPTIED = 'Blocks until one is available otherwise. Deletes the key if the last element was popped.';
+const POP_SUMMARY_SUFFIX =
+  'Blocks until one is available otherwise. Deletes the key if the last element was popped.';
 
-export const blockingRows = [
-  popListRow('blpop', `Removes and returns the first element of the first list that has any. ${EMPTIED}`),
-  popListRow('brpop', `Removes and returns the last element of the first list that has any. ${EMPTIED}`),
+export const blockingPopCommands = [
+  listPopCommand(
+    'blpop',
+    `Removes and returns the first element of the first list that has any. ${POP_SUMMARY_SUFFIX}`,
+  ),
+  listPopCommand(
+    'brpop',
+    `Removes and returns the last element of the first list that has any. ${POP_SUMMARY_SUFFIX}`,
+  ),
   blmpop,
   blmove,
   brpoplpush,
-  popScoredRow(
+  sortedSetPopCommand(
     'bzpopmin',
-    `Removes and returns the member with the lowest score from the first sorted set that has any. ${EMPTIED}`,
+    `Removes and returns the member with the lowest score from the first sorted set that has any. ${POP_SUMMARY_SUFFIX}`,
   ),
-  popScoredRow(
+  sortedSetPopCommand(
     'bzpopmax',
-    `Removes and returns the member with the highest score from the first sorted set that has any. ${EMPTIED}`,
+    `Removes and returns the member with the highest score from the first sorted set that has any. ${POP_SUMMARY_SUFFIX}`,
   ),
   bzmpop,
-] as const satisfies readonly WriteRow[];
+] as const satisfies readonly WriteCommand[];

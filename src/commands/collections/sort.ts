@@ -7,20 +7,20 @@
  */
 import { array, bulk, integer, NULL, type Reply } from '../../resp/reply.js';
 import type { Direction, View } from '../../slot/model/txn.js';
-import { indexArgument, isWord } from '../core/arguments.js';
-import { traits } from '../core/command-flags.js';
-import { type Args, CommandError, type ReadRow, type WriteRow } from '../core/command-spec.js';
+import { indexArgument, isKeyword } from '../core/arguments.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import { type Args, CommandError, type ReadCommand, type WriteCommand } from '../core/command-spec.js';
 import { syntaxError, WRONG_TYPE } from '../core/errors.js';
-import { type KeyPlace, KeySpecs, keyAt, unknownKeys } from '../core/key-specs.js';
-import { scoreArgument, scoredOf } from '../sorted-sets/score.js';
-import { wholeString } from '../strings/value.js';
-import { type RankRange, within } from './collection.js';
+import { type KeyPosition, KeySpecs, keyAt, unknownKeys } from '../core/key-specs.js';
+import { decodeScoredMember, scoreArgument } from '../sorted-sets/score.js';
+import { stringRecordBytes } from '../strings/value.js';
+import { elementsInRange, type RankRange } from './collection.js';
 import { storeList } from './store-result.js';
 
 const STAR = 42;
 const NOT_A_SCORE = "ERR One or more scores can't be converted into double";
 
-interface Options {
+interface SortOptions {
   readonly descending: boolean;
   readonly alpha: boolean;
   readonly limit: { readonly start: number; readonly count: number };
@@ -29,8 +29,8 @@ interface Options {
   readonly store: Buffer | undefined;
 }
 
-function optionsOf(args: Args, mayStore: boolean): Options {
-  let options: Options = {
+function parseSortOptions(args: Args, mayStore: boolean): SortOptions {
+  let options: SortOptions = {
     descending: false,
     alpha: false,
     limit: { start: 0, count: -1 },
@@ -39,32 +39,32 @@ function optionsOf(args: Args, mayStore: boolean): Options {
     store: undefined,
   };
   for (let at = 2; at < args.length; at++) {
-    const word = args[at]!;
+    const keyword = args[at]!;
     const next = args[at + 1];
-    if (isWord(word, 'asc')) options = { ...options, descending: false };
-    else if (isWord(word, 'desc')) options = { ...options, descending: true };
-    else if (isWord(word, 'alpha')) options = { ...options, alpha: true };
+    if (isKeyword(keyword, 'asc')) options = { ...options, descending: false };
+    else if (isKeyword(keyword, 'desc')) options = { ...options, descending: true };
+    else if (isKeyword(keyword, 'alpha')) options = { ...options, alpha: true };
     else if (next === undefined) throw syntaxError();
-    else if (isWord(word, 'limit') && at + 2 < args.length) {
+    else if (isKeyword(keyword, 'limit') && at + 2 < args.length) {
       options = { ...options, limit: { start: indexArgument(next), count: indexArgument(args[at + 2]!) } };
       at += 2;
     } else {
-      options = withPattern(word, next, options, mayStore);
+      options = withPattern(keyword, next, options, mayStore);
       at++;
     }
   }
   return options;
 }
 
-function withPattern(word: Buffer, next: Buffer, options: Options, mayStore: boolean): Options {
-  if (isWord(word, 'by')) return { ...options, by: next };
-  if (isWord(word, 'get')) return { ...options, get: [...options.get, next] };
-  if (mayStore && isWord(word, 'store')) return { ...options, store: next };
+function withPattern(keyword: Buffer, next: Buffer, options: SortOptions, mayStore: boolean): SortOptions {
+  if (isKeyword(keyword, 'by')) return { ...options, by: next };
+  if (isKeyword(keyword, 'get')) return { ...options, get: [...options.get, next] };
+  if (mayStore && isKeyword(keyword, 'store')) return { ...options, store: next };
   throw syntaxError();
 }
 
 /** A key, or a field of one, for each element. */
-class Pattern {
+class KeyPattern {
   private readonly before: Buffer;
   private readonly after: Buffer;
   private readonly field: Buffer | undefined;
@@ -90,15 +90,19 @@ class Pattern {
     const record = view.get(key);
     if (this.field !== undefined)
       return record?.kind === 'hash' ? view.fields(key).get(this.field) : undefined;
-    return record?.kind === 'string' ? wholeString(view, key, record) : undefined;
+    return record?.kind === 'string' ? stringRecordBytes(view, key, record) : undefined;
   }
 }
 
 /** `#` is the element itself; a pattern without a star names nothing. */
-function valuesBy(view: View, pattern: Buffer, elements: readonly Buffer[]): readonly (Buffer | undefined)[] {
+function lookupByPattern(
+  view: View,
+  pattern: Buffer,
+  elements: readonly Buffer[],
+): readonly (Buffer | undefined)[] {
   if (pattern.length === 1 && pattern[0] === 35) return elements;
   if (!pattern.includes(STAR)) return elements.map(() => undefined);
-  return new Pattern(pattern).valuesFor(view, elements);
+  return new KeyPattern(pattern).valuesFor(view, elements);
 }
 
 interface Source {
@@ -108,16 +112,18 @@ interface Source {
   elements(range: RankRange, direction: Direction): Buffer[];
 }
 
-const NOTHING: Source = { kind: 'list', count: 0, elements: () => [] };
+const EMPTY_SOURCE: Source = { kind: 'list', count: 0, elements: () => [] };
 
-function sourceAt(view: View, key: Buffer): Source {
+function openSource(view: View, key: Buffer): Source {
   const record = view.get(key);
   switch (record?.kind) {
     case undefined:
-      return NOTHING;
+      return EMPTY_SOURCE;
     case 'list': {
       const items = view.items(key);
-      const elements: Source['elements'] = (range, direction) => [...within(items, range, direction)];
+      const elements: Source['elements'] = (range, direction) => [
+        ...elementsInRange(items, range, direction),
+      ];
       return { kind: 'list', count: items.count, elements };
     }
     case 'set': {
@@ -129,7 +135,7 @@ function sourceAt(view: View, key: Buffer): Source {
     case 'zset': {
       const { scores } = view.sorted(key);
       const elements: Source['elements'] = (range, direction) =>
-        [...within(scores, range, direction)].map((pair) => scoredOf(pair.key).member);
+        [...elementsInRange(scores, range, direction)].map((pair) => decodeScoredMember(pair.key).member);
       return { kind: 'zset', count: scores.count, elements };
     }
     default:
@@ -137,78 +143,84 @@ function sourceAt(view: View, key: Buffer): Source {
   }
 }
 
-function sorted(view: View, args: Args, options: Options): Buffer[] {
-  const source = sourceAt(view, args[1]!);
-  const { from, to } = limited(source.count, options);
+function selectElements(view: View, args: Args, options: SortOptions): Buffer[] {
+  const source = openSource(view, args[1]!);
+  const { from, to } = limitRange(source.count, options);
   const isConstant = options.by !== undefined && !options.by.includes(STAR);
   // The order of a set means nothing, and what is stored must not depend on it.
-  const isForced = isConstant && source.kind === 'set' && options.store !== undefined;
-  if (!isConstant || isForced) return inOrder(view, source, options, isForced).slice(from, to);
+  const forceAlpha = isConstant && source.kind === 'set' && options.store !== undefined;
+  if (!isConstant || forceAlpha) return sortElements(view, source, options, forceAlpha).slice(from, to);
   // Only what is wanted is read.
   if (!options.descending || source.kind === 'set') return source.elements({ from, to }, 'up');
   return source.elements({ from: source.count - to, to: source.count - from }, 'down');
 }
 
-function limited(count: number, { limit }: Options): RankRange {
+function limitRange(count: number, { limit }: SortOptions): RankRange {
   const from = Math.min(count, Math.max(0, limit.start));
   return { from, to: limit.count < 0 ? count : Math.min(count, from + limit.count) };
 }
 
-function inOrder(view: View, source: Source, options: Options, isForced: boolean): Buffer[] {
+function sortElements(view: View, source: Source, options: SortOptions, forceAlpha: boolean): Buffer[] {
   const elements = source.elements({ from: 0, to: source.count }, 'up');
-  const by = isForced ? undefined : options.by;
-  const weights = by === undefined ? elements : valuesBy(view, by, elements);
-  const compare = options.alpha || isForced ? compareText : compareScores(weights);
+  const by = forceAlpha ? undefined : options.by;
+  const weights = by === undefined ? elements : lookupByPattern(view, by, elements);
+  const compare = options.alpha || forceAlpha ? compareText : compareScores(weights);
   const order = elements.map((_, at) => at);
-  const turn = options.descending ? -1 : 1;
-  order.sort((one, other) => {
-    const difference = compare(weights[one], weights[other], one, other);
-    if (difference !== 0) return turn * difference;
-    return options.alpha && by !== undefined ? 0 : turn * Buffer.compare(elements[one]!, elements[other]!);
+  const sign = options.descending ? -1 : 1;
+  order.sort((a, b) => {
+    const difference = compare(weights[a], weights[b], a, b);
+    if (difference !== 0) return sign * difference;
+    return options.alpha && by !== undefined ? 0 : sign * Buffer.compare(elements[a]!, elements[b]!);
   });
   return order.map((at) => elements[at]!);
 }
 
-type Compare = (one: Buffer | undefined, other: Buffer | undefined, at: number, otherAt: number) => number;
+type Compare = (a: Buffer | undefined, b: Buffer | undefined, at: number, otherAt: number) => number;
 
 /** What is missing comes first. */
-const compareText: Compare = (one, other) => {
-  if (one !== undefined && other !== undefined) return Buffer.compare(one, other);
-  return Number(one !== undefined) - Number(other !== undefined);
+const compareText: Compare = (a, b) => {
+  if (a !== undefined && b !== undefined) return Buffer.compare(a, b);
+  return Number(a !== undefined) - Number(b !== undefined);
 };
 
 function compareScores(weights: readonly (Buffer | undefined)[]): Compare {
-  const scores = weights.map((weight) => (weight === undefined ? 0 : scoreOf(weight)));
-  return (_one, _other, at, otherAt) => {
+  const scores = weights.map((weight) => (weight === undefined ? 0 : parseWeight(weight)));
+  return (_a, _b, at, otherAt) => {
     const [score, otherScore] = [scores[at]!, scores[otherAt]!];
     return score === otherScore ? 0 : score < otherScore ? -1 : 1;
   };
 }
 
 /** As C reads a number: up to the first zero byte, without the blanks before it; nothing is 0, nothing but blanks is no number. */
-function scoreOf(weight: Buffer): number {
+function parseWeight(weight: Buffer): number {
   const end = weight.indexOf(0);
   const text = weight.toString('latin1', 0, end < 0 ? weight.length : end);
-  return text === '' ? 0 : scoreArgument(Buffer.from(text.replace(BLANKS, ''), 'latin1'), NOT_A_SCORE);
+  return text === ''
+    ? 0
+    : scoreArgument(Buffer.from(text.replace(LEADING_WHITESPACE, ''), 'latin1'), NOT_A_SCORE);
 }
 
 /** White space as C defines it, not JavaScript. */
-const BLANKS = /^[\t-\r ]+/;
+const LEADING_WHITESPACE = /^[\t-\r ]+/;
 
 /** Rows of what GET asks for, one after the other; the elements where it asks for nothing. */
-function results(view: View, elements: readonly Buffer[], get: readonly Buffer[]): (Buffer | undefined)[] {
+function applyGetPatterns(
+  view: View,
+  elements: readonly Buffer[],
+  get: readonly Buffer[],
+): (Buffer | undefined)[] {
   if (get.length === 0) return [...elements];
-  const columns = get.map((pattern) => valuesBy(view, pattern, elements));
+  const columns = get.map((pattern) => lookupByPattern(view, pattern, elements));
   return elements.flatMap((_, at) => columns.map((column) => column[at]));
 }
 
-function shown(values: readonly (Buffer | undefined)[]): Reply {
+function valuesReply(values: readonly (Buffer | undefined)[]): Reply {
   return array(values.map((value) => (value === undefined ? NULL : bulk(value))));
 }
 
 /** The patterns, where each has a hash tag that no element can change. */
-function reach(args: Args): readonly Buffer[] | undefined {
-  const { by, get } = optionsOf(args, true);
+function keyPatterns(args: Args): readonly Buffer[] | undefined {
+  const { by, get } = parseSortOptions(args, true);
   const patterns = [...(by === undefined ? [] : [by]), ...get].filter((pattern) => pattern.includes(STAR));
   return patterns.every(hasFixedTag) ? patterns : undefined;
 }
@@ -223,23 +235,24 @@ const SOURCE = keyAt(1, 'RO', 'access');
 const TARGET = unknownKeys('OW', 'update');
 
 /** The places of the keys. The last of several STOREs counts. */
-function placesOf(args: Args): readonly KeyPlace[] {
+function findKeyPositions(args: Args): readonly KeyPosition[] {
   const source = { at: 1, flags: SOURCE.flags };
-  let target: KeyPlace | undefined;
+  let target: KeyPosition | undefined;
   for (let at = 2; at < args.length; at++) {
-    const word = args[at]!;
-    if (isWord(word, 'limit')) at += 2;
-    else if (isWord(word, 'get') || isWord(word, 'by')) at++;
-    else if (isWord(word, 'store') && at + 1 < args.length) target = { at: at + 1, flags: TARGET.flags };
+    const keyword = args[at]!;
+    if (isKeyword(keyword, 'limit')) at += 2;
+    else if (isKeyword(keyword, 'get') || isKeyword(keyword, 'by')) at++;
+    else if (isKeyword(keyword, 'store') && at + 1 < args.length)
+      target = { at: at + 1, flags: TARGET.flags };
   }
   return target === undefined ? [source] : [source, target];
 }
 
-const SHARED = {
+const COMMON = {
   group: 'generic',
   complexity: 'O(N+M*log(M)) where N is the number of elements in the collection and M the number returned.',
   arity: -2,
-  reach,
+  keyPatterns,
 } as const;
 const CATEGORIES = ['set', 'sortedset', 'list', 'dangerous'];
 
@@ -248,15 +261,15 @@ const sort = {
   summary: 'Sorts the elements in a list, a set, or a sorted set, optionally storing the result.',
   since: '1.0.0',
   level: 2,
-  ...SHARED,
-  ...traits(CATEGORIES, ['write', 'denyoom']),
-  keys: new KeySpecs([SOURCE, unknownKeys('RO', 'access'), TARGET], placesOf),
-  validate: (args: Args) => void optionsOf(args, true),
-  mayOnlyRead: (args: Args) => optionsOf(args, true).store === undefined,
+  ...COMMON,
+  ...flagsAndCategories(CATEGORIES, ['write', 'denyoom']),
+  keys: new KeySpecs([SOURCE, unknownKeys('RO', 'access'), TARGET], findKeyPositions),
+  validate: (args: Args) => void parseSortOptions(args, true),
+  mayOnlyRead: (args: Args) => parseSortOptions(args, true).store === undefined,
   write(txn, args) {
-    const options = optionsOf(args, true);
-    const values = results(txn, sorted(txn, args, options), options.get);
-    if (options.store === undefined) return shown(values);
+    const options = parseSortOptions(args, true);
+    const values = applyGetPatterns(txn, selectElements(txn, args, options), options.get);
+    if (options.store === undefined) return valuesReply(values);
     return integer(
       storeList(
         txn,
@@ -265,21 +278,21 @@ const sort = {
       ),
     );
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 const sortRo = {
   name: 'sort_ro',
   summary: 'Returns the sorted elements of a list, a set, or a sorted set.',
   since: '7.0.0',
   level: 2,
-  ...SHARED,
-  ...traits(CATEGORIES, ['readonly']),
+  ...COMMON,
+  ...flagsAndCategories(CATEGORIES, ['readonly']),
   keys: new KeySpecs([SOURCE, unknownKeys('RO', 'access')], () => [{ at: 1, flags: SOURCE.flags }]),
-  validate: (args: Args) => void optionsOf(args, false),
+  validate: (args: Args) => void parseSortOptions(args, false),
   read(view, args) {
-    const options = optionsOf(args, false);
-    return shown(results(view, sorted(view, args, options), options.get));
+    const options = parseSortOptions(args, false);
+    return valuesReply(applyGetPatterns(view, selectElements(view, args, options), options.get));
   },
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
-export const sortRows = [sort, sortRo] as const;
+export const sortCommands = [sort, sortRo] as const;

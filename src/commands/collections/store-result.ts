@@ -3,9 +3,9 @@
  *
  * A result is whole before it is stored: the key may be one of those that it was made of.
  */
-import { sortKeyOf } from '../../slot/model/key-encoding.js';
+import { encodeSortableScore } from '../../slot/model/key-encoding.js';
 import type { Txn } from '../../slot/model/txn.js';
-import type { Scored } from '../sorted-sets/score.js';
+import type { ScoredMember } from '../sorted-sets/score.js';
 
 const EMPTY = Buffer.alloc(0);
 
@@ -14,9 +14,9 @@ export function storeSet(txn: Txn, key: Buffer, members: readonly Buffer[]): num
   return txn.editFields(key, 'set').putAll(members.map((member) => ({ key: member, value: EMPTY })));
 }
 
-export function storeSorted(txn: Txn, key: Buffer, scored: readonly Scored[]): number {
+export function storeSortedSet(txn: Txn, key: Buffer, scored: readonly ScoredMember[]): number {
   txn.delete(key);
-  const pairs = scored.map(({ member, score }) => ({ key: member, value: sortKeyOf(score) }));
+  const pairs = scored.map(({ member, score }) => ({ key: member, value: encodeSortableScore(score) }));
   return txn.editSorted(key).putAll(pairs);
 }
 

@@ -32,11 +32,11 @@ export function parseInteger(bytes: Buffer): Integer | undefined {
     value = value * 10 + digit;
   }
   if (digits <= SAFE_DIGITS) return negative ? -value : value;
-  return inInt64(BigInt(bytes.toString('latin1')));
+  return narrowInt64(BigInt(bytes.toString('latin1')));
 }
 
 /** A number where that is exact, undefined beyond 64 bits. */
-export function inInt64(value: bigint): Integer | undefined {
+export function narrowInt64(value: bigint): Integer | undefined {
   if (value > INT64_MAX || value < INT64_MIN) return undefined;
   const number = Number(value);
   return Number.isSafeInteger(number) ? number : value;
@@ -62,10 +62,10 @@ export function timeoutArgument(bytes: Buffer): number {
 }
 
 /** Whether `bytes` spell `word` (given in lower case) in any case. */
-export function isWord(bytes: Buffer, word: string): boolean {
-  if (bytes.length !== word.length) return false;
+export function isKeyword(bytes: Buffer, keyword: string): boolean {
+  if (bytes.length !== keyword.length) return false;
   for (let at = 0; at < bytes.length; at++) {
-    if (lowerByte(bytes[at]!) !== word.charCodeAt(at)) return false;
+    if (lowerByte(bytes[at]!) !== keyword.charCodeAt(at)) return false;
   }
   return true;
 }

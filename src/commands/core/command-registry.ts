@@ -5,61 +5,61 @@
  * bytes, which most requests begin with, are found by their bytes as one number: making a string of them costs more than all the rest.
  * A name longer than any that is known is refused before a string is made of it.
  */
-import type { Args, CommandRow } from './command-spec.js';
+import type { Args, CommandSpec } from './command-spec.js';
 
-export interface Catalogue {
-  readonly rows: readonly CommandRow[];
+export interface CommandRegistry {
+  readonly specs: readonly CommandSpec[];
   /**
    * The row that argv names: of the subcommand where the command is a container and one is given. Undefined for unknown names,
    * also for a known container with an unknown subcommand.
    */
-  find(argv: Args): CommandRow | undefined;
+  find(argv: Args): CommandSpec | undefined;
   /** Looks a full name up, in any case: `get`, `config|get`. */
-  named(name: string): CommandRow | undefined;
+  findByName(name: string): CommandSpec | undefined;
   /** The row of argv[0] alone. */
-  container(argv: Args): CommandRow | undefined;
+  findContainer(argv: Args): CommandSpec | undefined;
 }
 
-interface Names {
-  readonly all: ReadonlyMap<string, CommandRow>;
-  /** Rows by the length of their name, then by `codeOf`. */
-  readonly short: readonly ReadonlyMap<number, CommandRow>[];
+interface NameIndex {
+  readonly all: ReadonlyMap<string, CommandSpec>;
+  /** Rows by the length of their name, then by `packShortName`. */
+  readonly short: readonly ReadonlyMap<number, CommandSpec>[];
 }
 
-export function makeCatalogue(rows: readonly CommandRow[]): Catalogue {
-  const names = nameMap(rows, (row) => row.name);
-  const within = new Map<CommandRow, Names>();
-  const full = new Map<string, CommandRow>();
-  for (const row of rows) {
-    full.set(row.name, row);
-    if (row.subcommands === undefined) continue;
-    within.set(row, nameMap(row.subcommands, subcommandName));
-    for (const inner of row.subcommands) full.set(inner.name, inner);
+export function createCommandRegistry(specs: readonly CommandSpec[]): CommandRegistry {
+  const names = buildNameIndex(specs, (spec) => spec.name);
+  const subcommandIndexes = new Map<CommandSpec, NameIndex>();
+  const byFullName = new Map<string, CommandSpec>();
+  for (const spec of specs) {
+    byFullName.set(spec.name, spec);
+    if (spec.subcommands === undefined) continue;
+    subcommandIndexes.set(spec, buildNameIndex(spec.subcommands, subcommandName));
+    for (const subcommand of spec.subcommands) byFullName.set(subcommand.name, subcommand);
   }
   return {
-    rows,
+    specs,
     find(argv) {
-      const row = lookUp(names, argv[0]);
-      if (row?.subcommands === undefined || argv.length === 1) return row;
-      return lookUp(within.get(row)!, argv[1]);
+      const spec = lookup(names, argv[0]);
+      if (spec?.subcommands === undefined || argv.length === 1) return spec;
+      return lookup(subcommandIndexes.get(spec)!, argv[1]);
     },
-    named: (name) => full.get(name.toLowerCase()),
-    container: (argv) => lookUp(names, argv[0]),
+    findByName: (name) => byFullName.get(name.toLowerCase()),
+    findContainer: (argv) => lookup(names, argv[0]),
   };
 }
 
 /** `get` of `config|get`. */
-export function subcommandName(row: CommandRow): string {
-  return row.name.slice(row.name.indexOf('|') + 1);
+export function subcommandName(spec: CommandSpec): string {
+  return spec.name.slice(spec.name.indexOf('|') + 1);
 }
 
-function nameMap(rows: readonly CommandRow[], nameOf: (row: CommandRow) => string): Names {
-  const all = new Map<string, CommandRow>();
-  const short = Array.from({ length: SHORT_BYTES_MAX + 1 }, () => new Map<number, CommandRow>());
-  for (const row of rows) {
-    for (const name of [nameOf(row), nameOf(row).toUpperCase()]) {
-      all.set(name, row);
-      short[name.length]?.set(codeOf(Buffer.from(name)), row);
+function buildNameIndex(specs: readonly CommandSpec[], getName: (spec: CommandSpec) => string): NameIndex {
+  const all = new Map<string, CommandSpec>();
+  const short = Array.from({ length: SHORT_BYTES_MAX + 1 }, () => new Map<number, CommandSpec>());
+  for (const spec of specs) {
+    for (const name of [getName(spec), getName(spec).toUpperCase()]) {
+      all.set(name, spec);
+      short[name.length]?.set(packShortName(Buffer.from(name)), spec);
     }
   }
   return { all, short };
@@ -69,17 +69,17 @@ const NAME_BYTES_MAX = 32;
 /** What a small integer holds. */
 const SHORT_BYTES_MAX = 4;
 
-function codeOf(word: Buffer): number {
+function packShortName(arg: Buffer): number {
   let code = 0;
-  for (let at = 0; at < word.length; at++) code = (code << 8) | word[at]!;
+  for (let at = 0; at < arg.length; at++) code = (code << 8) | arg[at]!;
   return code;
 }
 
-function lookUp(names: Names, word: Buffer | undefined): CommandRow | undefined {
-  if (word === undefined || word.length > NAME_BYTES_MAX) return undefined;
-  const known = names.short[word.length]?.get(codeOf(word));
-  if (known !== undefined) return known;
-  const name = word.toString('latin1');
+function lookup(names: NameIndex, arg: Buffer | undefined): CommandSpec | undefined {
+  if (arg === undefined || arg.length > NAME_BYTES_MAX) return undefined;
+  const shortMatch = names.short[arg.length]?.get(packShortName(arg));
+  if (shortMatch !== undefined) return shortMatch;
+  const name = arg.toString('latin1');
   return names.all.get(name) ?? names.all.get(asciiLower(name));
 }
 

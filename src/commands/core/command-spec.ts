@@ -9,7 +9,7 @@
 import type { ErrorKind, Reply } from '../../resp/reply.js';
 import type { ReadContext, Txn, View, WriteContext } from '../../slot/model/txn.js';
 import type { ScriptEngine } from '../scripts/script-engine.js';
-import type { Waits } from './blocking-spec.js';
+import type { BlockingSpec } from './blocking-spec.js';
 import type { Args, KeySpecs } from './key-specs.js';
 
 export type { Args };
@@ -17,7 +17,7 @@ export type { Args };
 import type { Session } from '../server/session.js';
 
 /** Redis' command tips: how a command over many slots is split, and how its parts are merged. */
-export interface Policy {
+export interface ShardPolicy {
   readonly request: 'multi_shard' | 'all_shards' | 'special';
   /** `concat`: Redis' default, one array of all the parts (for multi_shard in the order of the keys). */
   readonly response: 'concat' | 'agg_sum' | 'agg_logical_and' | 'all_succeeded' | 'special';
@@ -31,7 +31,7 @@ export interface Policy {
  * - `range`: one after the other, until there is enough (TALUS.RANGE);
  * - `databases`: all slots of all numbered databases (FLUSHALL).
  */
-export type Way = 'walk' | 'names' | 'sample' | 'range' | 'databases';
+export type Routing = 'walk' | 'names' | 'sample' | 'range' | 'databases';
 
 /**
  * What a command is to a transaction, where MULTI doesn't simply queue it:
@@ -40,32 +40,32 @@ export type Way = 'walk' | 'names' | 'sample' | 'range' | 'databases';
  * - `turns`: queued, and what follows speaks of another database (SELECT);
  * - `passes`: done at once, whatever is queued.
  */
-export type InTransaction = 'begins' | 'runs' | 'drops' | 'guards' | 'turns' | 'passes';
+export type TransactionRole = 'begins' | 'runs' | 'drops' | 'guards' | 'turns' | 'passes';
 
 /** What a command does with scripts and functions, which a node makes the same in all slots (node/clients/script-manager.ts). */
 export type ScriptUse =
   | {
       readonly kind: 'call';
       /** What names the script. */
-      readonly by: 'text' | 'digest' | 'function';
+      readonly identifiedBy: 'text' | 'digest' | 'function';
       /** The command that does the same and may only read; missing where this one may only read, too. */
-      readonly readingName?: string;
+      readonly readOnlyCommand?: string;
       /** The command that takes the text in place of the digest. */
-      readonly textName?: string;
+      readonly textCommand?: string;
     }
   | { readonly kind: 'load' | 'tell' | 'forget' }
   /** It changes or shows the table's functions. */
   | { readonly kind: 'libraries' };
 
 /** Another database that a command names by its number. */
-export interface OtherDatabase {
+export interface DatabaseArgument {
   /** Which argument is the number; undefined: none. */
   at(args: Args): number | undefined;
   /** It may be left out, with the word before it: then the command stays in its own database. */
-  readonly isOption: boolean;
+  readonly isOptional: boolean;
 }
 
-export interface RowBase {
+export interface CommandBase {
   /** Lower case; a subcommand's full name is `config|get`. */
   readonly name: string;
   readonly summary: string;
@@ -103,47 +103,47 @@ export interface RowBase {
    * For a command that reads keys which it names while it runs: words in whose hash slots all of these lie, or undefined where that
    * can't be told.
    */
-  readonly reach?: (args: Args) => readonly Buffer[] | undefined;
-  readonly policy?: Policy;
-  readonly way?: Way;
-  readonly inTransaction?: InTransaction;
+  readonly keyPatterns?: (args: Args) => readonly Buffer[] | undefined;
+  readonly policy?: ShardPolicy;
+  readonly routing?: Routing;
+  readonly transactionRole?: TransactionRole;
   readonly scripts?: ScriptUse;
-  readonly otherDatabase?: OtherDatabase;
+  readonly otherDatabase?: DatabaseArgument;
   /** What its client has sent behind it waits for its answer: it reads all of a table, or changes what later commands find. */
-  readonly holdsNext?: boolean;
+  readonly pausesPipeline?: boolean;
   /** True for a read whose reply depends on chance: two clients must not be given the same one. */
   readonly isRandom?: boolean;
   /** May be asked in RESP2 by a client that listens to channels. */
-  readonly whileListening?: boolean;
+  readonly allowedWhileSubscribed?: boolean;
   /** Its own reply goes by the mode that it sets (CLIENT REPLY). */
-  readonly setsReplies?: boolean;
+  readonly setsReplyMode?: boolean;
   /** CLIENT CACHING speaks of the request that comes after it. */
-  readonly keepsCaching?: boolean;
+  readonly keepsCachingFlag?: boolean;
   /** May it need more room than it frees? Where the flag `denyoom` doesn't say. */
-  takesRoom?(args: Args): boolean;
+  mayNeedSpace?(args: Args): boolean;
   /** How a command waits until there is something for it. */
-  readonly waits?: Waits;
-  readonly subcommands?: readonly CommandRow[];
+  readonly blocking?: BlockingSpec;
+  readonly subcommands?: readonly CommandSpec[];
 }
 
 /** A command that runs in a slot, and that all replicas must therefore understand (feature-levels.ts). */
-export interface SlotRow extends RowBase {
+export interface SlotCommand extends CommandBase {
   /** The feature level that introduced the command. A new command takes the value of `FEATURE_LEVEL` (cluster/features.ts). */
   readonly level: number;
   /** The feature level that the options of this call need, if some are newer than the command. The arguments are valid. */
   optionsLevel?(args: Args): number;
 }
 
-export interface ReadRow extends SlotRow {
+export interface ReadCommand extends SlotCommand {
   /** Throws CommandError on arguments that Redis would refuse. Run at the gate, before anything is logged. */
   validate?(args: Args): void;
   /** `scripts`: for the few that run some. */
   read(view: View, args: Args, ctx: ReadContext, scripts: ScriptEngine): Reply;
   /** Replaces `read` outside transactions and scripts, where the command need not finish in one step. */
-  readAlone?(view: View, args: Args, ctx: ReadContext): Reply;
+  readStandalone?(view: View, args: Args, ctx: ReadContext): Reply;
 }
 
-export interface WriteRow extends SlotRow {
+export interface WriteCommand extends SlotCommand {
   validate?(args: Args): void;
   /** As how many arguments it counts where one of them holds much. */
   weight?(args: Args): number;
@@ -153,13 +153,13 @@ export interface WriteRow extends SlotRow {
   write(txn: Txn, args: Args, ctx: WriteContext, scripts: ScriptEngine): Reply;
 }
 
-export interface LocalRow extends RowBase {
+export interface LocalCommand extends CommandBase {
   validate?(args: Args): void;
   /** A promise only where the answer needs the world (password check, cluster-wide figures). */
   local(session: Session, args: Args): Reply | Promise<Reply>;
 }
 
-export type CommandRow = ReadRow | WriteRow | LocalRow;
+export type CommandSpec = ReadCommand | WriteCommand | LocalCommand;
 
 /** The user's mistake, as a reply. The only exception that a handler or a `validate` may throw on purpose. */
 export class CommandError extends Error {
@@ -168,7 +168,7 @@ export class CommandError extends Error {
   /** Without a stack, which nobody reads and which takes several times as long as the command. */
   constructor(
     message: string,
-    readonly why?: ErrorKind,
+    readonly reason?: ErrorKind,
   ) {
     const { stackTraceLimit } = Error;
     Error.stackTraceLimit = 0;

@@ -36,14 +36,14 @@ export function syntaxError(): CommandError {
  * An argument as Redis quotes it in an error: up to the first zero byte, at most `most` bytes, line ends turned into
  * spaces so that the reply stays one line.
  */
-export function quoted(bytes: Buffer, most = 128): string {
+export function quoteArg(bytes: Buffer, maxBytes = 128): string {
   const end = bytes.indexOf(0);
-  const shown = bytes.subarray(0, Math.min(most, end === -1 ? bytes.length : end));
-  return shown.toString().replace(/[\r\n]/g, ' ');
+  const truncated = bytes.subarray(0, Math.min(maxBytes, end === -1 ? bytes.length : end));
+  return truncated.toString().replace(/[\r\n]/g, ' ');
 }
 
 /** The error for a subcommand that exists, but not with so many arguments. */
 export function wrongSubcommandUse(container: string, subcommand: Buffer): string {
-  const word = quoted(subcommand);
-  return `ERR unknown subcommand or wrong number of arguments for '${word}'. Try ${container.toUpperCase()} HELP.`;
+  const name = quoteArg(subcommand);
+  return `ERR unknown subcommand or wrong number of arguments for '${name}'. Try ${container.toUpperCase()} HELP.`;
 }

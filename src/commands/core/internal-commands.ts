@@ -7,57 +7,61 @@
  */
 import { array, bulk, error, integer, NULL, OK, type Reply } from '../../resp/reply.js';
 import {
-  type CommitStep,
-  type CompareStep,
-  keysOfStep,
-  type ListStep,
-  type LockStep,
-  lockOf,
-  type Step,
+  type CommitCommand,
+  type CompareKeysCommand,
+  type InternalCommand,
+  keysOfInternalCommand,
+  type ListKeysCommand,
+  type LockCommand,
+  lockSetOf,
 } from '../../slot/model/internal-commands.js';
-import { keyOf, rowName } from '../../slot/model/key-encoding.js';
+import { fromKeyName, rowName } from '../../slot/model/key-encoding.js';
 import {
   EXPECTED_SOURCE,
   encodeInterval,
   encodeMergeTarget,
   encodeNewSlot,
   encodeNumber,
+  GENERATION_OFFSET,
   INITIAL_INTERVAL,
   INTERVAL,
-  LIVES,
   MERGE_SOURCE,
   MERGE_TARGET,
   NEW_SLOT,
 } from '../../slot/model/range-records.js';
 import type { ScanPage, Txn, View } from '../../slot/model/txn.js';
-import { decodeLock, encodeLock, joined, lockName } from '../../slot/txn/key-locks.js';
-import { encodeKept, keptName } from '../../slot/txn/txn-records.js';
+import { decodeLock, encodeLock, lockRecordName, mergeLocks } from '../../slot/txn/key-locks.js';
+import { encodeTxnRecord, txnRecordName } from '../../slot/txn/txn-records.js';
 import { INTERNAL_ERROR } from './errors.js';
-import { transact } from './metadata-txn.js';
+import { applyMetadataTxn } from './metadata-txn.js';
 
 /** Nothing of the unit was done, nor will be. */
-const GIVEN_UP = error('TRYAGAIN the unit was given up');
+const ABORTED = error('TRYAGAIN the unit was given up');
 
 /** What the unit has read may not be so any more. */
-const CHANGED = error('TRYAGAIN the keys were changed');
+const CONFLICT = error('TRYAGAIN the keys were changed');
 
-export function readStep(view: View, step: Step): Reply {
-  switch (step.kind) {
+export function readInternalCommand(view: View, command: InternalCommand): Reply {
+  switch (command.kind) {
     case 'readRows':
       // Only who has locked a key may ask for its pages: those of others may be gone at any moment.
-      return isGivenUp(view, step.unit) ? GIVEN_UP : array(view.rows(step.rows).map(orNull));
+      return isAborted(view, command.txnId) ? ABORTED : array(view.rows(command.rows).map(orNull));
     case 'confirm':
-      return isGivenUp(view, step.unit) ? GIVEN_UP : OK;
+      return isAborted(view, command.txnId) ? ABORTED : OK;
     case 'readKeys':
-      return array([bulk(Buffer.from(view.mark(step.keys))), ...recordsAt(view, step.keys)]);
+      return array([
+        bulk(Buffer.from(view.takeReadVersion(command.keys))),
+        ...readRecords(view, command.keys),
+      ]);
     case 'compareKeys':
-      return compareKeys(view, step);
+      return compareKeys(view, command);
     case 'listKeys':
-      return listKeys(view, step);
+      return listKeys(view, command);
     case 'compareSlot':
-      return view.isQuiet(step.mark, step.unit ?? '') ? OK : CHANGED;
+      return view.isSlotUnchanged(command.readVersion, command.txnId ?? '') ? OK : CONFLICT;
     case 'isOpen': {
-      const isOpen = view.internal(keptName(step.unit)) ?? view.internal(lockName(step.unit));
+      const isOpen =
+        view.internal(txnRecordName(command.txnId)) ?? view.internal(lockRecordName(command.txnId));
       return integer(isOpen === undefined ? 0 : 1);
     }
     default:
@@ -65,107 +69,107 @@ export function readStep(view: View, step: Step): Reply {
   }
 }
 
-export function applyStep(txn: Txn, step: Step): Reply {
-  switch (step.kind) {
+export function applyInternalCommand(txn: Txn, command: InternalCommand): Reply {
+  switch (command.kind) {
     case 'lock':
-      return lock(txn, step);
+      return lock(txn, command);
     case 'commit':
-      return commit(txn, step);
+      return commit(txn, command);
     case 'finish':
-      return finish(txn, step.unit, step.effects);
+      return resolve(txn, command.txnId, command.writeSet);
     case 'forget':
-      return remember(txn, { [keptName(step.unit)]: undefined });
+      return putInternalRecords(txn, { [txnRecordName(command.txnId)]: undefined });
     case 'copyPages':
       // A copy has pages of its own.
-      for (const key of step.keys) txn.copy(key, key);
+      for (const key of command.keys) txn.copy(key, key);
       return OK;
     case 'initialRange':
-      return remember(txn, { [INITIAL_INTERVAL]: encodeInterval(step.interval) });
+      return putInternalRecords(txn, { [INITIAL_INTERVAL]: encodeInterval(command.interval) });
     // What follows from these is the slot's own business, once it has applied them (slot/split-merge.ts).
     case 'split':
-      return remember(txn, {
-        [INTERVAL]: encodeInterval(step.interval),
-        [NEW_SLOT]: encodeNewSlot(step.newSlot),
+      return putInternalRecords(txn, {
+        [INTERVAL]: encodeInterval(command.interval),
+        [NEW_SLOT]: encodeNewSlot(command.newSlot),
       });
     case 'expectMerge':
-      return remember(txn, {
-        [EXPECTED_SOURCE]: step.groupId === undefined ? undefined : encodeNumber(step.groupId),
+      return putInternalRecords(txn, {
+        [EXPECTED_SOURCE]: command.groupId === undefined ? undefined : encodeNumber(command.groupId),
       });
     case 'leave':
-      return remember(txn, { [MERGE_TARGET]: encodeMergeTarget(step.target) });
+      return putInternalRecords(txn, { [MERGE_TARGET]: encodeMergeTarget(command.target) });
     case 'merge':
-      return remember(txn, {
-        [INTERVAL]: encodeInterval(step.interval),
-        [MERGE_SOURCE]: encodeNumber(step.groupId),
-        [LIVES]: encodeNumber(step.livesBefore),
+      return putInternalRecords(txn, {
+        [INTERVAL]: encodeInterval(command.interval),
+        [MERGE_SOURCE]: encodeNumber(command.groupId),
+        [GENERATION_OFFSET]: encodeNumber(command.generationOffset),
       });
     case 'transact':
-      return transact(txn, step.txn);
+      return applyMetadataTxn(txn, command.txn);
     // The node computes the digest after the entry is applied.
     case 'digest':
       return OK;
     default:
-      return readStep(txn, step);
+      return readInternalCommand(txn, command);
   }
 }
 
-function remember(txn: Txn, records: Readonly<Record<string, Buffer | undefined>>): Reply {
+function putInternalRecords(txn: Txn, records: Readonly<Record<string, Buffer | undefined>>): Reply {
   for (const [name, value] of Object.entries(records)) txn.putInternal(name, value);
   return OK;
 }
 
-function isGivenUp(view: View, unit: string | undefined): boolean {
-  return unit !== undefined && view.internal(lockName(unit)) === undefined;
+function isAborted(view: View, txnId: string | undefined): boolean {
+  return txnId !== undefined && view.internal(lockRecordName(txnId)) === undefined;
 }
 
-function recordsAt(view: View, keys: readonly Buffer[]): readonly Reply[] {
+function readRecords(view: View, keys: readonly Buffer[]): readonly Reply[] {
   return view.rows(keys.map((key) => rowName(key, view.isByRange))).map(orNull);
 }
 
 /** What is there under the keys comes with the lock: the unit is going to ask for it. */
-function lock(txn: Txn, step: LockStep): Reply {
-  const name = lockName(step.unit);
-  const held = txn.internal(name);
-  const found = recordsAt(txn, keysOfStep(step));
-  txn.putInternal(name, encodeLock(joined(held && decodeLock(held), lockOf(step))));
-  return array(found);
+function lock(txn: Txn, command: LockCommand): Reply {
+  const name = lockRecordName(command.txnId);
+  const existingLock = txn.internal(name);
+  const records = readRecords(txn, keysOfInternalCommand(command));
+  txn.putInternal(name, encodeLock(mergeLocks(existingLock && decodeLock(existingLock), lockSetOf(command))));
+  return array(records);
 }
 
-function compareKeys(view: View, { seen, rows }: CompareStep): Reply {
+function compareKeys(view: View, { readSets, rows }: CompareKeysCommand): Reply {
   // Before the rows: those of a key that was changed may be gone.
-  if (!seen.every(({ mark, keys }) => view.isUnchanged(keys, mark))) return CHANGED;
+  if (!readSets.every(({ readVersion, keys }) => view.isUnchanged(keys, readVersion))) return CONFLICT;
   return array(view.rows(rows).map(orNull));
 }
 
 /** Without a count only the size is asked for. */
-function listKeys(view: View, { unit = '', from, count }: ListStep): Reply {
-  const mark = view.mark([]);
-  if (!view.isQuiet(mark, unit)) return CHANGED;
+function listKeys(view: View, { txnId = '', from, count }: ListKeysCommand): Reply {
+  const readVersion = view.takeReadVersion([]);
+  if (!view.isSlotUnchanged(readVersion, txnId)) return CONFLICT;
   const page: ScanPage = count === 0 ? { keys: [], next: undefined } : view.scan({ from, count });
   const next = page.next === undefined ? NULL : bulk(Buffer.from(String(page.next), 'latin1'));
-  const found = page.keys.flatMap(({ key, kind }) => [bulk(key), bulk(Buffer.from(kind))]);
-  return array([bulk(Buffer.from(mark)), integer(view.size()), next, ...found]);
+  const entries = page.keys.flatMap(({ key, kind }) => [bulk(key), bulk(Buffer.from(kind))]);
+  return array([bulk(Buffer.from(readVersion)), integer(view.size()), next, ...entries]);
 }
 
-function commit(txn: Txn, { unit, effects, others }: CommitStep): Reply {
-  if (txn.internal(lockName(unit)) === undefined) return GIVEN_UP;
-  txn.takeOver(effects);
-  release(txn, unit);
-  if (others.length > 0) txn.putInternal(keptName(unit), encodeKept(others));
+function commit(txn: Txn, { txnId, writeSet, participants }: CommitCommand): Reply {
+  if (txn.internal(lockRecordName(txnId)) === undefined) return ABORTED;
+  txn.applyWriteSet(writeSet);
+  releaseLocks(txn, txnId);
+  if (participants.length > 0) txn.putInternal(txnRecordName(txnId), encodeTxnRecord(participants));
   return OK;
 }
 
 /** However often it is asked: the lock is there once. */
-function finish(txn: Txn, unit: string, effects: Buffer): Reply {
-  if (txn.internal(lockName(unit)) === undefined) return OK;
-  txn.takeOver(effects);
-  release(txn, unit);
+function resolve(txn: Txn, txnId: string, writeSet: Buffer): Reply {
+  if (txn.internal(lockRecordName(txnId)) === undefined) return OK;
+  txn.applyWriteSet(writeSet);
+  releaseLocks(txn, txnId);
   return OK;
 }
 
-function release(txn: Txn, unit: string): void {
-  const name = lockName(unit);
-  const keys = [...decodeLock(txn.internal(name)!).keys()].map(keyOf);
+function releaseLocks(txn: Txn, txnId: string): void {
+  const name = lockRecordName(txnId);
+  const keys = [...decodeLock(txn.internal(name)!).keys()].map(fromKeyName);
   // What came of age while it was locked is due now: its records must be known.
   txn.prefetch(keys);
   txn.putInternal(name, undefined);

@@ -44,7 +44,7 @@ export interface KeySpec {
     | { readonly type: 'unknown' };
 }
 
-export interface KeyPlace {
+export interface KeyPosition {
   /** Among the arguments. */
   readonly at: number;
   readonly flags: KeyFlags;
@@ -62,65 +62,65 @@ const UNKNOWN = { type: 'unknown' } as const;
 
 export class KeySpecs {
   /** The only key of a command that always has one; 0 where the count may differ. */
-  readonly lone: number;
+  readonly singleKeyIndex: number;
   readonly range: KeyRange;
   /** The range doesn't tell all keys. */
   readonly movable: boolean;
 
-  /** `placesOf`: finds the keys of commands whose specs don't say enough. */
+  /** `findPositions`: finds the keys of commands whose specs don't say enough. */
   constructor(
     readonly specs: readonly KeySpec[],
-    private readonly placesOf?: (args: Args) => readonly KeyPlace[],
+    private readonly findPositions?: (args: Args) => readonly KeyPosition[],
   ) {
     const [first] = specs;
-    const isLone =
+    const isSingleKey =
       specs.length === 1 &&
       first!.begin.type === 'index' &&
       first!.find.type === 'range' &&
       first!.find.lastkey === 0;
-    this.lone = isLone ? (first!.begin as { index: number }).index : 0;
-    const { range, movable } = rangeOf(specs);
+    this.singleKeyIndex = isSingleKey ? (first!.begin as { index: number }).index : 0;
+    const { range, movable } = legacyRange(specs);
     this.range = range;
     this.movable = movable;
   }
 
   /** In the order of the specs. None where the arguments make no sense: the command's own checks say why. */
-  in(args: Args): readonly Buffer[] {
-    if (this.lone !== 0) return [args[this.lone]!];
-    return this.places(args).map(({ at }) => args[at]!);
+  extract(args: Args): readonly Buffer[] {
+    if (this.singleKeyIndex !== 0) return [args[this.singleKeyIndex]!];
+    return this.positions(args).map(({ at }) => args[at]!);
   }
 
-  places(args: Args): readonly KeyPlace[] {
-    return this.placesOf === undefined ? placesBySpecs(this.specs, args) : this.placesOf(args);
+  positions(args: Args): readonly KeyPosition[] {
+    return this.findPositions === undefined ? positionsFromSpecs(this.specs, args) : this.findPositions(args);
   }
 }
 
-export function placesBySpecs(specs: readonly KeySpec[], args: Args): readonly KeyPlace[] {
-  return specs.flatMap((spec) => placesOfSpec(spec, args));
+export function positionsFromSpecs(specs: readonly KeySpec[], args: Args): readonly KeyPosition[] {
+  return specs.flatMap((spec) => positionsFromSpec(spec, args));
 }
 
-function placesOfSpec({ begin, find, flags }: KeySpec, args: Args): KeyPlace[] {
-  const start = beginning(begin, args);
+function positionsFromSpec({ begin, find, flags }: KeySpec, args: Args): KeyPosition[] {
+  const start = findStart(begin, args);
   if (start === undefined || find.type === 'unknown') return [];
   let first = start;
   let last: number;
   if (find.type === 'keynum') {
-    const count = countAt(args[start + find.keynumidx]);
+    const count = parseKeyCount(args[start + find.keynumidx]);
     first = start + find.firstkey;
     last = first + (count - 1) * find.keystep;
     if (count === 0 || last >= args.length) return [];
   } else if (find.lastkey >= 0) {
     last = first + find.lastkey;
   } else {
-    const left = args.length - first;
-    last = first + (find.limit > 1 ? Math.floor(left / find.limit) : left) + find.lastkey;
+    const remaining = args.length - first;
+    last = first + (find.limit > 1 ? Math.floor(remaining / find.limit) : remaining) + find.lastkey;
   }
-  const places: KeyPlace[] = [];
-  for (let at = first; at <= last && at < args.length; at += find.keystep) places.push({ at, flags });
-  return places;
+  const positions: KeyPosition[] = [];
+  for (let at = first; at <= last && at < args.length; at += find.keystep) positions.push({ at, flags });
+  return positions;
 }
 
-function beginning(begin: KeySpec['begin'], args: Args): number | undefined {
+function findStart(begin: KeySpec['begin'], args: Args): number | undefined {
   if (begin.type === 'index') return begin.index;
   if (begin.type === 'unknown') return undefined;
   const { keyword, startfrom } = begin;
@@ -136,18 +136,18 @@ function beginning(begin: KeySpec['begin'], args: Args): number | undefined {
 }
 
 /** 0 where it is no count; then there are no keys either. */
-function countAt(argument: Buffer | undefined): number {
+function parseKeyCount(argument: Buffer | undefined): number {
   const text = argument === undefined || argument.length > 9 ? '' : argument.toString('latin1');
   return /^[1-9]\d*$/.test(text) ? Number(text) : 0;
 }
 
 /** As Redis draws it from the specs: ranges that follow each other without a gap are one. */
-function rangeOf(specs: readonly KeySpec[]): { readonly range: KeyRange; readonly movable: boolean } {
+function legacyRange(specs: readonly KeySpec[]): { readonly range: KeyRange; readonly movable: boolean } {
   let range = NO_RANGE;
   let movable = false;
   for (const { begin, find } of specs) {
-    const isNext = range.first === 0 || (range.last === indexOf(begin) - 1 && range.step === 1);
-    if (begin.type !== 'index' || find.type !== 'range' || !isNext) {
+    const isContiguous = range.first === 0 || (range.last === startIndex(begin) - 1 && range.step === 1);
+    if (begin.type !== 'index' || find.type !== 'range' || !isContiguous) {
       movable = true;
       continue;
     }
@@ -157,7 +157,7 @@ function rangeOf(specs: readonly KeySpec[]): { readonly range: KeyRange; readonl
   return { range, movable };
 }
 
-function indexOf(begin: KeySpec['begin']): number {
+function startIndex(begin: KeySpec['begin']): number {
   return begin.type === 'index' ? begin.index : Number.NaN;
 }
 
@@ -181,7 +181,7 @@ export function keysFrom(index: number, ...flags: KeyFlags): KeySpec {
 }
 
 /** key value key value ... */
-export function keysOfPairs(index: number, ...flags: KeyFlags): KeySpec {
+export function keysInPairs(index: number, ...flags: KeyFlags): KeySpec {
   return {
     flags,
     begin: { type: 'index', index },
@@ -208,7 +208,7 @@ export function keyAfter(keyword: string, startfrom: number, ...flags: KeyFlags)
 }
 
 /** After STREAMS come keys, and as many ids. */
-export function keysOfStreams(startfrom: number): KeySpec {
+export function streamKeys(startfrom: number): KeySpec {
   return {
     flags: ['RO', 'access'],
     begin: { type: 'keyword', keyword: 'STREAMS', startfrom },
@@ -228,18 +228,18 @@ export function keys(...specs: readonly KeySpec[]): KeySpecs {
 /** The one key of most commands, by what they do to it. */
 export const READ_KEY = keys(keyAt(1, 'RO', 'access'));
 /** Whether it is there, its type, its size: nothing of what it holds. */
-export const SEEN_KEY = keys(keyAt(1, 'RO'));
+export const INSPECT_KEY = keys(keyAt(1, 'RO'));
 export const INSERT_KEY = keys(keyAt(1, 'RW', 'insert'));
 export const UPDATE_KEY = keys(keyAt(1, 'RW', 'update'));
 export const DELETE_KEY = keys(keyAt(1, 'RW', 'delete'));
 /** What is changed is also told. */
-export const CHANGE_KEY = keys(keyAt(1, 'RW', 'access', 'update'));
-export const TAKE_KEY = keys(keyAt(1, 'RW', 'access', 'delete'));
+export const READ_UPDATE_KEY = keys(keyAt(1, 'RW', 'access', 'update'));
+export const READ_DELETE_KEY = keys(keyAt(1, 'RW', 'access', 'delete'));
 export const CREATE_KEY = keys(keyAt(1, 'OW', 'insert'));
 export const REPLACE_KEY = keys(keyAt(1, 'OW', 'update'));
 
 /** A key that is read, or changed, as the arguments say. */
-export function keyByOption(index: number, flagsOf: (args: Args) => KeyFlags): KeySpecs {
+export function keyByOption(index: number, flagsFor: (args: Args) => KeyFlags): KeySpecs {
   const spec = keyAt(index, 'RW', 'access', 'update', 'variable_flags');
-  return new KeySpecs([spec], (args) => [{ at: index, flags: flagsOf(args) }]);
+  return new KeySpecs([spec], (args) => [{ at: index, flags: flagsFor(args) }]);
 }

@@ -1,13 +1,13 @@
 /**
  * Commands that wait for something to happen, when asked to: how long they took says nothing of the node.
  */
-import { isWord } from './arguments.js';
-import type { Args, CommandRow } from './command-spec.js';
+import { isKeyword } from './arguments.js';
+import type { Args, CommandSpec } from './command-spec.js';
 
 /** Wait only with BLOCK. */
-const WITH_OPTION = ['xread', 'xreadgroup'];
+const NEEDS_BLOCK_OPTION = ['xread', 'xreadgroup'];
 
-export function mayWait({ name, flags }: CommandRow, args: Args): boolean {
+export function mayBlock({ name, flags }: CommandSpec, args: Args): boolean {
   if (!flags.includes('blocking')) return false;
-  return !WITH_OPTION.includes(name) || args.some((word) => isWord(word, 'block'));
+  return !NEEDS_BLOCK_OPTION.includes(name) || args.some((arg) => isKeyword(arg, 'block'));
 }

@@ -3,32 +3,32 @@
  * A delete of nothing is no change, and only a change takes a revision.
  */
 import {
+  COMPARE_FAILED,
+  decodeRevision,
   encodeRevision,
   encodeRow,
   type MetadataTxn,
-  REFUSED,
   REVISION_ROW,
-  revisionOf,
-  rowOfRecord,
+  recordKeyToRowName,
 } from '../../cluster/metadata-slot.js';
 import { integer, type Reply } from '../../resp/reply.js';
 import type { Txn } from '../../slot/model/txn.js';
 
-export function transact(txn: Txn, { compares, writes, atMs }: MetadataTxn): Reply {
-  const holds = compares.every(
-    ({ key, revision }) => revisionOf(txn.internal(rowOfRecord(key))) === revision,
+export function applyMetadataTxn(txn: Txn, { compares, writes, atMs }: MetadataTxn): Reply {
+  const comparesHold = compares.every(
+    ({ key, revision }) => decodeRevision(txn.internal(recordKeyToRowName(key))) === revision,
   );
-  if (!holds) return integer(REFUSED);
-  const before = revisionOf(txn.internal(REVISION_ROW));
+  if (!comparesHold) return integer(COMPARE_FAILED);
+  const previousRevision = decodeRevision(txn.internal(REVISION_ROW));
   const changes = writes.filter(
-    (write) => write.kind === 'put' || txn.internal(rowOfRecord(write.key)) !== undefined,
+    (write) => write.kind === 'put' || txn.internal(recordKeyToRowName(write.key)) !== undefined,
   );
-  if (changes.length === 0) return integer(before);
+  if (changes.length === 0) return integer(previousRevision);
   // Milliseconds, so that metadata that is founded anew in another slot goes on beyond what managers have seen of the lost one.
-  const revision = Math.max(before + 1, atMs);
+  const revision = Math.max(previousRevision + 1, atMs);
   for (const change of changes) {
     const row = change.kind === 'put' ? encodeRow({ revision, value: change.value }) : undefined;
-    txn.putInternal(rowOfRecord(change.key), row);
+    txn.putInternal(recordKeyToRowName(change.key), row);
   }
   txn.putInternal(REVISION_ROW, encodeRevision(revision));
   return integer(revision);

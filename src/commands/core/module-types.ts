@@ -9,15 +9,15 @@ import { jsonType } from '../json/serialization.js';
 import { bloomType } from '../probabilistic/bloom-serialization.js';
 import { countMinType } from '../probabilistic/count-min-serialization.js';
 import { cuckooType } from '../probabilistic/cuckoo-serialization.js';
-import { digestType } from '../probabilistic/tdigest-serialization.js';
-import { topType } from '../probabilistic/topk-serialization.js';
+import { tdigestType } from '../probabilistic/tdigest-serialization.js';
+import { topKType } from '../probabilistic/topk-serialization.js';
 import type { ModuleType } from './module-type.js';
 
 export const moduleTypes: Readonly<Record<ModuleKind, ModuleType>> = {
   'CMSk-TYPE': countMinType,
   'MBbloom--': bloomType,
   MBbloomCF: cuckooType,
-  'TopK-TYPE': topType,
-  'TDIS-TYPE': digestType,
+  'TopK-TYPE': topKType,
+  'TDIS-TYPE': tdigestType,
   'ReJSON-RL': jsonType,
 };

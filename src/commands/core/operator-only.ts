@@ -4,14 +4,14 @@
  */
 
 import type { Session } from '../server/session.js';
-import { type Args, CommandError, type LocalRow } from './command-spec.js';
+import { type Args, CommandError, type LocalCommand } from './command-spec.js';
 
 const NOT_AN_OPERATOR =
   'NOPERM this command concerns all clients of the node, and needs the password of the default user';
 
-export function forOperators(local: LocalRow['local']): LocalRow['local'] {
+export function operatorOnly(handler: LocalCommand['local']): LocalCommand['local'] {
   return (session: Session, args: Args) => {
-    if (!session.current.isOperator) throw new CommandError(NOT_AN_OPERATOR);
-    return local(session, args);
+    if (!session.context.isOperator) throw new CommandError(NOT_AN_OPERATOR);
+    return handler(session, args);
   };
 }

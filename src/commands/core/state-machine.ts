@@ -15,9 +15,9 @@
  */
 
 import { error, integer, NULL_ARRAY, type Reply } from '../../resp/reply.js';
-import type { Step } from '../../slot/model/internal-commands.js';
+import type { InternalCommand } from '../../slot/model/internal-commands.js';
 import {
-  ForeignKeys,
+  CrossSlotAccess,
   PageFault,
   type ReadContext,
   type Txn,
@@ -25,14 +25,22 @@ import {
   type WriteContext,
 } from '../../slot/model/txn.js';
 import { InvariantError } from '../../util/assert.js';
-import { scriptsAs } from '../acl/script-permissions.js';
-import { followEvents } from '../keys/keyspace-events.js';
+import { restrictScripts } from '../acl/script-permissions.js';
+import { recordKeyspaceEvents } from '../keys/keyspace-events.js';
 import type { ScriptEngine } from '../scripts/script-engine.js';
-import type { Waits } from './blocking-spec.js';
+import type { BlockingSpec } from './blocking-spec.js';
 import { type Args, CommandError } from './command-spec.js';
-import { catalogue, findRow, gate, isRead, isWrite, type Request, refusal } from './command-table.js';
-import { FOREIGN_KEYS, INTERNAL_ERROR, quoted } from './errors.js';
-import { applyStep, readStep } from './internal-commands.js';
+import {
+  commandRegistry,
+  isRead,
+  isWrite,
+  lookupCommand,
+  type Request,
+  resolveCommand,
+  validateRequest,
+} from './command-table.js';
+import { FOREIGN_KEYS, INTERNAL_ERROR, quoteArg } from './errors.js';
+import { applyInternalCommand, readInternalCommand } from './internal-commands.js';
 
 export interface Outcome {
   readonly reply: Reply;
@@ -41,8 +49,8 @@ export interface Outcome {
 }
 
 export interface CommandStateMachine {
-  readStep(view: View, step: Step): Reply;
-  applyStep(txn: Txn, step: Step): Reply;
+  readInternal(view: View, step: InternalCommand): Reply;
+  applyInternal(txn: Txn, step: InternalCommand): Reply;
   read(view: View, argv: Args, ctx: ReadContext): Reply;
   /** Reads are welcome, too: a MULTI/EXEC group holds both. */
   apply(txn: Txn, argv: Args, ctx: WriteContext): Outcome;
@@ -50,135 +58,146 @@ export interface CommandStateMachine {
   keys(argv: Args): readonly Buffer[];
   /** Keys among these that the command doesn't change. */
   keysRead(argv: Args): readonly Buffer[];
-  mayOnlyRead(argv: Args): string | undefined;
-  readsToo(argv: Args): boolean;
+  fastPathKey(argv: Args): string | undefined;
+  returnsData(argv: Args): boolean;
   /** As how many arguments it counts. */
   weight(argv: Args): number;
 }
 
 /** May it need more room than it frees? Redis' own list: what it denies where memory is short. */
-export function takesRoom(argv: Args): boolean {
-  const row = findRow(argv);
-  return row?.takesRoom?.(argv) ?? row?.flags.includes('denyoom') ?? true;
+export function mayNeedSpace(argv: Args): boolean {
+  const spec = lookupCommand(argv);
+  return spec?.mayNeedSpace?.(argv) ?? spec?.flags.includes('denyoom') ?? true;
 }
 
 /** How a slot's leader keeps clients that wait. */
 const waiting = {
-  wanted(argv: Args) {
-    const { row, keys } = gate(argv) as Request;
-    const { waits } = row;
+  targetOf(argv: Args) {
+    const { spec, keys } = resolveCommand(argv) as Request;
+    const { blocking } = spec;
     return {
-      keys: waits?.keys?.(argv) ?? keys,
-      queue: waits?.queue(argv) ?? '',
-      takes: waits?.takes(argv) ?? 0,
-      isRead: isRead(row),
+      keys: blocking?.keys?.(argv) ?? keys,
+      queue: blocking?.queueName(argv) ?? '',
+      popCount: blocking?.consumeCount(argv) ?? 0,
+      isRead: isRead(spec),
     };
   },
-  stock: (view: View, argv: Args, key: Buffer) =>
-    (gate(argv) as Request).row.waits?.stock(view, argv, key) ?? 0,
-  nothing: NULL_ARRAY,
-  isNothing: ({ kind }: Reply) => kind === 'null',
+  availableCount: (view: View, argv: Args, key: Buffer) =>
+    (resolveCommand(argv) as Request).spec.blocking?.availableCount(view, argv, key) ?? 0,
+  emptyReply: NULL_ARRAY,
+  isEmptyReply: ({ kind }: Reply) => kind === 'null',
 };
 
 /** `engineFor` is injected, because scripts in turn run commands. It chooses the engine by the feature level of the run. */
-export function makeStateMachine(
+export function createStateMachine(
   engineFor: (ctx: ReadContext) => ScriptEngine,
-): CommandStateMachine & { readonly waiting: typeof waiting } {
+): CommandStateMachine & { readonly blocking: typeof waiting } {
   const scriptsFor = (ctx: ReadContext): ScriptEngine =>
-    ctx.user === undefined ? engineFor(ctx) : scriptsAs(ctx.user, engineFor(ctx), catalogue);
+    ctx.user === undefined ? engineFor(ctx) : restrictScripts(ctx.user, engineFor(ctx), commandRegistry);
   return {
     read: (view, argv, ctx) => read(view, argv, ctx, scriptsFor(ctx)),
     apply: (txn, argv, ctx) => apply(txn, argv, ctx, scriptsFor(ctx)),
-    readStep,
-    applyStep,
+    readInternal: readInternalCommand,
+    applyInternal: applyInternalCommand,
     keys,
     keysRead,
-    mayOnlyRead,
-    readsToo: (argv) => findRow(argv)?.group === 'scripting',
+    fastPathKey: mayOnlyRead,
+    returnsData: (argv) => lookupCommand(argv)?.group === 'scripting',
     weight,
-    waiting,
+    blocking: waiting,
   };
 }
 
 function read(view: View, argv: Args, ctx: ReadContext, scripts: ScriptEngine): Reply {
-  const request = gate(argv);
+  const request = resolveCommand(argv);
   if (request.kind === 'refused') return request.reply;
-  const { row, keys } = request;
-  if (!isRead(row) && row.waits === undefined) return error(INTERNAL_ERROR);
-  const refused = refusal(request);
-  if (refused !== undefined) return refused;
+  const { spec, keys } = request;
+  if (!isRead(spec) && spec.blocking === undefined) return error(INTERNAL_ERROR);
+  const rejected = validateRequest(request);
+  if (rejected !== undefined) return rejected;
   try {
-    if (isRead(row) && row.readAlone !== undefined && ctx.isAlone) return row.readAlone(view, argv, ctx);
-    return isRead(row) ? row.read(view, argv, ctx, scripts) : hasReason(view, argv, keys, row.waits!);
-  } catch (thrown) {
-    return failure(thrown);
+    if (isRead(spec) && spec.readStandalone !== undefined && ctx.isStandalone)
+      return spec.readStandalone(view, argv, ctx);
+    return isRead(spec)
+      ? spec.read(view, argv, ctx, scripts)
+      : probeBlockingCommand(view, argv, keys, spec.blocking!);
+  } catch (caught) {
+    return toErrorReply(caught);
   }
 }
 
 /** Before it is logged: would a command that waits do anything? */
-function hasReason(view: View, argv: Args, keys: readonly Buffer[], waits: Waits): Reply {
-  const isThere = (key: Buffer): boolean => view.get(key) !== undefined;
-  const isDue = waits.isDue?.(view, argv) ?? (waits.keys?.(argv) ?? keys).some(isThere);
-  return isDue ? integer(1) : NULL_ARRAY;
+function probeBlockingCommand(
+  view: View,
+  argv: Args,
+  keys: readonly Buffer[],
+  blocking: BlockingSpec,
+): Reply {
+  const exists = (key: Buffer): boolean => view.get(key) !== undefined;
+  const isReady = blocking.isReady?.(view, argv) ?? (blocking.keys?.(argv) ?? keys).some(exists);
+  return isReady ? integer(1) : NULL_ARRAY;
 }
 
 function apply(txn: Txn, argv: Args, ctx: WriteContext, scripts: ScriptEngine): Outcome {
-  const request = gate(argv);
-  if (request.row === undefined) throw unknownInLog(argv, ctx);
+  const request = resolveCommand(argv);
+  if (request.spec === undefined) throw unknownCommandError(argv, ctx);
   if (request.kind === 'refused') return { reply: request.reply, failed: true };
-  const { row } = request;
-  if (!isWrite(row) && !isRead(row)) return { reply: error(INTERNAL_ERROR), failed: true };
-  const refused = refusal(request);
-  if (refused !== undefined) return { reply: refused, failed: true };
+  const { spec } = request;
+  if (!isWrite(spec) && !isRead(spec)) return { reply: error(INTERNAL_ERROR), failed: true };
+  const rejected = validateRequest(request);
+  if (rejected !== undefined) return { reply: rejected, failed: true };
   try {
     // undefined: no client follows keys. A script's own commands publish their events themselves.
-    const publishEvents = row.group === 'scripting' ? undefined : followEvents(row, txn, argv, ctx.nowMs);
-    const reply = isWrite(row) ? row.write(txn, argv, ctx, scripts) : row.read(txn, argv, ctx, scripts);
+    const publishEvents =
+      spec.group === 'scripting' ? undefined : recordKeyspaceEvents(spec, txn, argv, ctx.nowMs);
+    const reply = isWrite(spec) ? spec.write(txn, argv, ctx, scripts) : spec.read(txn, argv, ctx, scripts);
     publishEvents?.(reply);
     return { reply, failed: false };
-  } catch (thrown) {
-    return { reply: failure(thrown), failed: true };
+  } catch (caught) {
+    return { reply: toErrorReply(caught), failed: true };
   }
 }
 
 /** Another replica may know the command and apply it, so skipping it would make this replica diverge. */
-function unknownInLog(argv: Args, { index }: WriteContext): InvariantError {
+function unknownCommandError(argv: Args, { index }: WriteContext): InvariantError {
   const advice = 'start this node with the version that the rest of the cluster runs';
   return new InvariantError(
-    `log entry ${index} contains the unknown command '${quoted(argv[0]!)}': ${advice}`,
+    `log entry ${index} contains the unknown command '${quoteArg(argv[0]!)}': ${advice}`,
   );
 }
 
 function keys(argv: Args): readonly Buffer[] {
-  const request = gate(argv);
+  const request = resolveCommand(argv);
   return request.kind === 'refused' ? [] : request.keys;
 }
 
 function keysRead(argv: Args): readonly Buffer[] {
-  const request = gate(argv);
+  const request = resolveCommand(argv);
   if (request.kind === 'refused') return [];
-  const { row, keys } = request;
-  if (isRead(row)) return keys;
-  return (row.keys?.places(argv) ?? []).flatMap(({ at, flags }) => (flags.includes('RO') ? [argv[at]!] : []));
+  const { spec, keys } = request;
+  if (isRead(spec)) return keys;
+  return (spec.keys?.positions(argv) ?? []).flatMap(({ at, flags }) =>
+    flags.includes('RO') ? [argv[at]!] : [],
+  );
 }
 
 function mayOnlyRead(argv: Args): string | undefined {
-  const request = gate(argv);
-  if (request.kind === 'refused' || !isWrite(request.row)) return undefined;
-  const { row } = request;
-  if (row.mayOnlyRead === undefined || refusal(request) !== undefined || !row.mayOnlyRead(argv))
+  const request = resolveCommand(argv);
+  if (request.kind === 'refused' || !isWrite(request.spec)) return undefined;
+  const { spec } = request;
+  if (spec.mayOnlyRead === undefined || validateRequest(request) !== undefined || !spec.mayOnlyRead(argv))
     return undefined;
-  return row.group === 'scripting' ? `${row.name} ${argv[1]!.toString('latin1')}` : row.name;
+  return spec.group === 'scripting' ? `${spec.name} ${argv[1]!.toString('latin1')}` : spec.name;
 }
 
 function weight(argv: Args): number {
-  const request = gate(argv);
-  const ownWeight = request.kind === 'request' && isWrite(request.row) ? request.row.weight : undefined;
+  const request = resolveCommand(argv);
+  const ownWeight = request.kind === 'request' && isWrite(request.spec) ? request.spec.weight : undefined;
   return ownWeight === undefined ? argv.length : ownWeight(argv);
 }
 
-function failure(thrown: unknown): Reply {
-  if (thrown instanceof PageFault || thrown instanceof InvariantError) throw thrown;
-  if (thrown instanceof ForeignKeys) return error(FOREIGN_KEYS, 'foreignKeys');
-  return thrown instanceof CommandError ? error(thrown.message, thrown.why) : error(INTERNAL_ERROR);
+function toErrorReply(caught: unknown): Reply {
+  if (caught instanceof PageFault || caught instanceof InvariantError) throw caught;
+  if (caught instanceof CrossSlotAccess) return error(FOREIGN_KEYS, 'foreignKeys');
+  return caught instanceof CommandError ? error(caught.message, caught.reason) : error(INTERNAL_ERROR);
 }

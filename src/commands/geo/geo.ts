@@ -2,33 +2,33 @@
  * Places in a sorted set, by their geohash as score: GEOADD, GEOPOS, GEODIST, GEOHASH.
  */
 import { array, bulk, NULL, NULL_ARRAY, type Reply } from '../../resp/reply.js';
-import { scoreOfSortKey } from '../../slot/model/key-encoding.js';
+import { decodeSortableScore } from '../../slot/model/key-encoding.js';
 import type { ReadContext, View } from '../../slot/model/txn.js';
-import { isWord } from '../core/arguments.js';
-import { traits } from '../core/command-flags.js';
-import { type Args, CommandError, type ReadRow, type WriteRow } from '../core/command-spec.js';
+import { isKeyword } from '../core/arguments.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import { type Args, CommandError, type ReadCommand, type WriteCommand } from '../core/command-spec.js';
 import { syntaxError } from '../core/errors.js';
-import { followsRedis74 } from '../core/feature-levels.js';
+import { usesRedis74Behavior } from '../core/feature-levels.js';
 import { READ_KEY, UPDATE_KEY } from '../core/key-specs.js';
 import { scoreArgument } from '../sorted-sets/score.js';
-import { sortedAt } from '../sorted-sets/sorted-set.js';
-import { type Addition, addScored, type Option } from '../sorted-sets/zadd.js';
-import { geohashText, LATITUDE_MAX, LONGITUDE_MAX, placeOfScore, scoreOfPlace } from './geohash.js';
-import { type Distance, distanceM, legacyDistanceM, type Place } from './sphere.js';
+import { openSortedSet } from '../sorted-sets/sorted-set.js';
+import { runZadd, type ZaddOption, type ZaddRequest } from '../sorted-sets/zadd.js';
+import { decodeGeohash, encodeGeohash, geohashText, LATITUDE_MAX, LONGITUDE_MAX } from './geohash.js';
+import { type Distance, distanceM, type GeoPoint, legacyDistanceM } from './sphere.js';
 
-const READ = { group: 'geo', ...traits('geo', ['readonly']), keys: READ_KEY } as const;
+const READ_SPEC = { group: 'geo', ...flagsAndCategories('geo', ['readonly']), keys: READ_KEY } as const;
 
 /** `longitude latitude` */
-export function placeArgument(longitude: Buffer, latitude: Buffer): Place {
-  const place = { longitude: scoreArgument(longitude), latitude: scoreArgument(latitude) };
-  if (Math.abs(place.longitude) <= LONGITUDE_MAX && Math.abs(place.latitude) <= LATITUDE_MAX) return place;
-  const shown = [place.longitude, place.latitude].map((degrees) =>
+export function parsePoint(longitude: Buffer, latitude: Buffer): GeoPoint {
+  const point = { longitude: scoreArgument(longitude), latitude: scoreArgument(latitude) };
+  if (Math.abs(point.longitude) <= LONGITUDE_MAX && Math.abs(point.latitude) <= LATITUDE_MAX) return point;
+  const formatted = [point.longitude, point.latitude].map((degrees) =>
     Number.isFinite(degrees) ? degrees.toFixed(6) : String(degrees).replace('Infinity', 'inf'),
   );
-  throw new CommandError(`ERR invalid longitude,latitude pair ${shown.join(',')}`);
+  throw new CommandError(`ERR invalid longitude,latitude pair ${formatted.join(',')}`);
 }
 
-const METERS: readonly (readonly [unit: string, meters: number])[] = [
+const METERS_PER_UNIT: readonly (readonly [unit: string, meters: number])[] = [
   ['m', 1],
   ['km', 1000],
   ['ft', 0.3048],
@@ -36,16 +36,16 @@ const METERS: readonly (readonly [unit: string, meters: number])[] = [
 ];
 
 /** The unit's length in meters. */
-export function unitArgument(word: Buffer): number {
-  const named = METERS.find(([unit]) => isWord(word, unit));
-  if (named === undefined) {
+export function parseUnit(arg: Buffer): number {
+  const match = METERS_PER_UNIT.find(([unit]) => isKeyword(arg, unit));
+  if (match === undefined) {
     throw new CommandError('ERR unsupported unit provided. please use M, KM, FT, MI');
   }
-  return named[1];
+  return match[1];
 }
 
-export function distanceFor(ctx: ReadContext): Distance {
-  return followsRedis74(ctx) ? distanceM : legacyDistanceM;
+export function distanceFunction(ctx: ReadContext): Distance {
+  return usesRedis74Behavior(ctx) ? distanceM : legacyDistanceM;
 }
 
 /** Four digits after the point say enough, whatever the unit. */
@@ -53,7 +53,7 @@ export function distanceReply(distance: number): Reply {
   return bulk(distance.toFixed(4));
 }
 
-export function placeReply({ longitude, latitude }: Place): Reply {
+export function pointReply({ longitude, latitude }: GeoPoint): Reply {
   return array([degreesReply(longitude), degreesReply(latitude)]);
 }
 
@@ -70,38 +70,38 @@ const geoadd = {
   group: 'geo',
   complexity: 'O(log(N)) for each item added, where N is the number of elements in the sorted set.',
   arity: -5,
-  ...traits('geo', ['write', 'denyoom']),
+  ...flagsAndCategories('geo', ['write', 'denyoom']),
   keys: UPDATE_KEY,
-  validate: (args: Args) => void placesToAdd(args),
-  write: (txn, args) => addScored(txn, args[1]!, placesToAdd(args)),
-} as const satisfies WriteRow;
+  validate: (args: Args) => void parseGeoadd(args),
+  write: (txn, args) => runZadd(txn, args[1]!, parseGeoadd(args)),
+} as const satisfies WriteCommand;
 
-const ADD_OPTIONS: readonly Option[] = ['nx', 'xx', 'ch'];
+const ADD_OPTIONS: readonly ZaddOption[] = ['nx', 'xx', 'ch'];
 
-function placesToAdd(args: Args): Addition {
-  const options = new Set<Option>();
+function parseGeoadd(args: Args): ZaddRequest {
+  const options = new Set<ZaddOption>();
   let at = 2;
   for (; at < args.length; at++) {
-    const option = ADD_OPTIONS.find((word) => isWord(args[at]!, word));
+    const option = ADD_OPTIONS.find((keyword) => isKeyword(args[at]!, keyword));
     if (option === undefined) break;
     options.add(option);
   }
-  const isOdd = at === args.length || (args.length - at) % 3 !== 0;
-  if (isOdd || (options.has('nx') && options.has('xx'))) throw syntaxError();
+  const hasBadArity = at === args.length || (args.length - at) % 3 !== 0;
+  if (hasBadArity || (options.has('nx') && options.has('xx'))) throw syntaxError();
   const scored = [];
   for (; at < args.length; at += 3) {
-    const place = placeArgument(args[at]!, args[at + 1]!);
-    scored.push({ member: args[at + 2]!, score: scoreOfPlace(place) });
+    const point = parsePoint(args[at]!, args[at + 1]!);
+    scored.push({ member: args[at + 2]!, score: encodeGeohash(point) });
   }
   return { options, scored };
 }
 
 /** undefined for members that aren't there. */
-function placesOf(view: View, key: Buffer, members: readonly Buffer[]): (Place | undefined)[] {
-  const found = sortedAt(view, key)?.members.getAll(members);
+function lookupPoints(view: View, key: Buffer, members: readonly Buffer[]): (GeoPoint | undefined)[] {
+  const found = openSortedSet(view, key)?.members.getAll(members);
   return members.map((_, at) => {
     const score = found?.[at];
-    return score && placeOfScore(scoreOfSortKey(score));
+    return score && decodeGeohash(decodeSortableScore(score));
   });
 }
 
@@ -112,12 +112,12 @@ const geopos = {
   level: 2,
   complexity: 'O(M*log(N)) with M being the number of members requested.',
   arity: -2,
-  ...READ,
+  ...READ_SPEC,
   read(view, args) {
-    const places = placesOf(view, args[1]!, args.slice(2));
-    return array(places.map((place) => (place === undefined ? NULL_ARRAY : placeReply(place))));
+    const points = lookupPoints(view, args[1]!, args.slice(2));
+    return array(points.map((point) => (point === undefined ? NULL_ARRAY : pointReply(point))));
   },
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 const geohash = {
   name: 'geohash',
@@ -126,12 +126,12 @@ const geohash = {
   level: 2,
   complexity: 'O(M*log(N)) with M being the number of members requested.',
   arity: -2,
-  ...READ,
+  ...READ_SPEC,
   read(view, args) {
-    const places = placesOf(view, args[1]!, args.slice(2));
-    return array(places.map((place) => (place === undefined ? NULL : bulk(geohashText(place)))));
+    const points = lookupPoints(view, args[1]!, args.slice(2));
+    return array(points.map((point) => (point === undefined ? NULL : bulk(geohashText(point)))));
   },
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 const geodist = {
   name: 'geodist',
@@ -140,18 +140,16 @@ const geodist = {
   level: 2,
   complexity: 'O(log(N))',
   arity: -4,
-  ...READ,
+  ...READ_SPEC,
   validate(args: Args) {
-    if (args.length === 5) unitArgument(args[4]!);
+    if (args.length === 5) parseUnit(args[4]!);
     if (args.length > 5) throw syntaxError();
   },
   read(view, args, ctx) {
-    const unit = args[4] === undefined ? 1 : unitArgument(args[4]);
-    const [one, other] = placesOf(view, args[1]!, [args[2]!, args[3]!]);
-    return one === undefined || other === undefined
-      ? NULL
-      : distanceReply(distanceFor(ctx)(one, other) / unit);
+    const unit = args[4] === undefined ? 1 : parseUnit(args[4]);
+    const [a, b] = lookupPoints(view, args[1]!, [args[2]!, args[3]!]);
+    return a === undefined || b === undefined ? NULL : distanceReply(distanceFunction(ctx)(a, b) / unit);
   },
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
-export const geoRows = [geoadd, geopos, geohash, geodist] as const;
+export const geoCommands = [geoadd, geopos, geohash, geodist] as const;

@@ -3,12 +3,12 @@
  * from the centroid of the vertices. Like sphere.ts, this file uses only operations that give the same bits on every replica.
  */
 import { maxOf } from '../../util/lists.js';
-import { arcsine, cosine, distanceOfLatitudesM, type Place, sine } from './sphere.js';
+import { arcsine, cosine, type GeoPoint, latitudeDistanceM, sine } from './sphere.js';
 
 const RADIANS_PER_DEGREE = Math.PI / 180;
 
 /** The even-odd rule: a ray from an inner point crosses the edges an odd number of times. */
-export function polygonContains(vertices: readonly Place[], { longitude, latitude }: Place): boolean {
+export function polygonContains(vertices: readonly GeoPoint[], { longitude, latitude }: GeoPoint): boolean {
   let crossings = 0;
   let previous = vertices.at(-1)!;
   for (const vertex of vertices) {
@@ -22,7 +22,7 @@ export function polygonContains(vertices: readonly Place[], { longitude, latitud
 }
 
 /** The place in the direction of the sum of the vertices' unit vectors. */
-export function polygonCentroid(vertices: readonly Place[]): Place {
+export function polygonCentroid(vertices: readonly GeoPoint[]): GeoPoint {
   let [x, y, z] = [0, 0, 0];
   for (const vertex of vertices) {
     const longitude = vertex.longitude * RADIANS_PER_DEGREE;
@@ -36,12 +36,12 @@ export function polygonCentroid(vertices: readonly Place[]): Place {
 
 /** How far the polygon reaches from `center` in each direction, in meters on a great circle. */
 export function polygonExtent(
-  vertices: readonly Place[],
-  center: Place,
-): { readonly upM: number; readonly acrossM: number } {
-  const reach = (axis: keyof Place): number =>
-    maxOf(vertices.map((vertex) => distanceOfLatitudesM(center[axis], vertex[axis])));
-  return { upM: reach('latitude'), acrossM: reach('longitude') };
+  vertices: readonly GeoPoint[],
+  center: GeoPoint,
+): { readonly northSouthM: number; readonly eastWestM: number } {
+  const maxDistance = (axis: keyof GeoPoint): number =>
+    maxOf(vertices.map((vertex) => latitudeDistanceM(center[axis], vertex[axis])));
+  return { northSouthM: maxDistance('latitude'), eastWestM: maxDistance('longitude') };
 }
 
 /** atan2, in degrees. */

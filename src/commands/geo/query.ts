@@ -4,31 +4,31 @@
  * Redis looks at the key before it reads the options, and so does this: which mistake is told depends on it, and a center may be a member.
  */
 
-import { scoreOfSortKey } from '../../slot/model/key-encoding.js';
+import { decodeSortableScore } from '../../slot/model/key-encoding.js';
 import type { Sorted } from '../../slot/model/txn.js';
-import { integerArgument, isWord } from '../core/arguments.js';
+import { integerArgument, isKeyword } from '../core/arguments.js';
 import { type Args, CommandError } from '../core/command-spec.js';
 import { syntaxError } from '../core/errors.js';
 import { scoreArgument } from '../sorted-sets/score.js';
-import { placeArgument, unitArgument } from './geo.js';
-import { placeOfScore } from './geohash.js';
+import { parsePoint, parseUnit } from './geo.js';
+import { decodeGeohash } from './geohash.js';
 import { polygonCentroid } from './polygon.js';
-import type { Place } from './sphere.js';
+import type { GeoPoint } from './sphere.js';
 
 /** In the unit given; `unitM` is its length. */
-export type Shape =
-  | { readonly kind: 'polygon'; readonly vertices: readonly Place[]; readonly unitM: 1 }
+export type GeoShape =
+  | { readonly kind: 'polygon'; readonly vertices: readonly GeoPoint[]; readonly unitM: 1 }
   | { readonly kind: 'circle'; readonly radius: number; readonly unitM: number }
   | { readonly kind: 'box'; readonly width: number; readonly height: number; readonly unitM: number };
 
-export interface Query {
-  center?: Place;
+export interface GeoQuery {
+  center?: GeoPoint;
   /** Where the center would be a member of a set that isn't there. */
-  hasCenter: boolean;
-  shape?: Shape;
+  isFromMember: boolean;
+  shape?: GeoShape;
   withDistance: boolean;
   withHash: boolean;
-  withPlace: boolean;
+  withCoordinates: boolean;
   order: 'none' | 'nearest' | 'farthest';
   /** 0: all. */
   count: number;
@@ -38,51 +38,56 @@ export interface Query {
 }
 
 /** The older names have center and radius at fixed places, and may store where they don't only read. */
-export interface Form {
+export interface SearchForm {
   readonly kind: 'radius' | 'member' | 'search' | 'searchstore';
   readonly mayStore: boolean;
 }
 
 /** `set`: what is searched; undefined where there is none. */
-export function queryOf(args: Args, form: Form, set: Sorted | undefined): Query {
-  const query = readQuery(args, form, set);
+export function parseGeoQuery(args: Args, form: SearchForm, set: Sorted | undefined): GeoQuery {
+  const query = parseArguments(args, form, set);
   checkQuery(args, form, query);
   return query;
 }
 
-function readQuery(args: Args, form: Form, set: Sorted | undefined): Query {
-  const query: Query = {
-    hasCenter: false,
+function parseArguments(args: Args, form: SearchForm, set: Sorted | undefined): GeoQuery {
+  const query: GeoQuery = {
+    isFromMember: false,
     withDistance: false,
     withHash: false,
-    withPlace: false,
+    withCoordinates: false,
     order: 'none',
     count: 0,
     any: false,
     storesDistance: false,
   };
-  let at = fixedArguments(args, form, set, query);
+  let at = parsePositionalArguments(args, form, set, query);
   while (at < args.length) {
-    const used = flag(args[at]!, query)
+    const consumed = parseFlag(args[at]!, query)
       ? 1
-      : valued(args, at, form, query) || searched(args, at, form, set, query);
-    if (used === 0) throw syntaxError();
-    at += used;
+      : parseCountOrStore(args, at, form, query) || parseCenterOrShape(args, at, form, set, query);
+    if (consumed === 0) throw syntaxError();
+    at += consumed;
   }
   return query;
 }
 
 /** Answers where the options begin. */
-function fixedArguments(args: Args, { kind }: Form, set: Sorted | undefined, query: Query): number {
+function parsePositionalArguments(
+  args: Args,
+  { kind }: SearchForm,
+  set: Sorted | undefined,
+  query: GeoQuery,
+): number {
   switch (kind) {
     case 'radius':
-      query.center = placeArgument(args[2]!, args[3]!);
-      query.shape = circle(args[4]!, args[5]!);
+      query.center = parsePoint(args[2]!, args[3]!);
+      query.shape = parseCircle(args[4]!, args[5]!);
       return 6;
     case 'member':
       if (set !== undefined) {
-        query.center = placeOfMember(set, args[2]!);
-        query.shape = circle(args[3]!, args[4]!);
+        query.center = lookupMemberPoint(set, args[2]!);
+        query.shape = parseCircle(args[3]!, args[4]!);
       }
       return 5;
     case 'search':
@@ -93,119 +98,130 @@ function fixedArguments(args: Args, { kind }: Form, set: Sorted | undefined, que
   }
 }
 
-function placeOfMember(set: Sorted, member: Buffer): Place {
+function lookupMemberPoint(set: Sorted, member: Buffer): GeoPoint {
   const score = set.members.get(member);
   if (score === undefined) throw new CommandError('ERR could not decode requested zset member');
-  return placeOfScore(scoreOfSortKey(score));
+  return decodeGeohash(decodeSortableScore(score));
 }
 
-function circle(radius: Buffer, unit: Buffer): Shape {
+function parseCircle(radius: Buffer, unit: Buffer): GeoShape {
   const distance = scoreArgument(radius, 'ERR need numeric radius');
   if (distance < 0) throw new CommandError('ERR radius cannot be negative');
-  return { kind: 'circle', radius: distance, unitM: unitArgument(unit) };
+  return { kind: 'circle', radius: distance, unitM: parseUnit(unit) };
 }
 
-function box(width: Buffer, height: Buffer, unit: Buffer): Shape {
-  const across = scoreArgument(width, 'ERR need numeric width');
-  const up = scoreArgument(height, 'ERR need numeric height');
-  if (across < 0 || up < 0) throw new CommandError('ERR height or width cannot be negative');
-  return { kind: 'box', width: across, height: up, unitM: unitArgument(unit) };
+function parseBox(width: Buffer, height: Buffer, unit: Buffer): GeoShape {
+  const parsedWidth = scoreArgument(width, 'ERR need numeric width');
+  const parsedHeight = scoreArgument(height, 'ERR need numeric height');
+  if (parsedWidth < 0 || parsedHeight < 0) throw new CommandError('ERR height or width cannot be negative');
+  return { kind: 'box', width: parsedWidth, height: parsedHeight, unitM: parseUnit(unit) };
 }
 
 /** Parses the number of vertices and their coordinates. */
-function polygonVertices(args: Args, at: number): readonly Place[] {
+function parsePolygonVertices(args: Args, at: number): readonly GeoPoint[] {
   const count = Number(integerArgument(args[at]!, 'ERR invalid number of vertices'));
   if (count < 3 || at + 2 * count >= args.length)
     throw new CommandError('ERR GEOSEARCH BYPOLYGON must have at least 3 vertices');
-  return Array.from({ length: count }, (_, i) => placeArgument(args[at + 1 + 2 * i]!, args[at + 2 + 2 * i]!));
+  return Array.from({ length: count }, (_, i) => parsePoint(args[at + 1 + 2 * i]!, args[at + 2 + 2 * i]!));
 }
 
 /** The feature level that the options of GEOSEARCH or GEOSEARCHSTORE need. They are not validated yet. */
-export function searchLevel(args: Args, kind: Form['kind']): number {
+export function searchFeatureLevel(args: Args, kind: SearchForm['kind']): number {
   if (kind !== 'search' && kind !== 'searchstore') return 2;
   for (let at = kind === 'search' ? 2 : 3; at < args.length; at++) {
-    if (isWord(args[at]!, 'bypolygon')) return 7;
-    if (isWord(args[at]!, 'frommember')) at++;
+    if (isKeyword(args[at]!, 'bypolygon')) return 7;
+    if (isKeyword(args[at]!, 'frommember')) at++;
   }
   return 2;
 }
 
-function flag(word: Buffer, query: Query): boolean {
-  if (isWord(word, 'withdist')) query.withDistance = true;
-  else if (isWord(word, 'withhash')) query.withHash = true;
-  else if (isWord(word, 'withcoord')) query.withPlace = true;
-  else if (isWord(word, 'any')) query.any = true;
-  else if (isWord(word, 'asc')) query.order = 'nearest';
-  else if (isWord(word, 'desc')) query.order = 'farthest';
+function parseFlag(keyword: Buffer, query: GeoQuery): boolean {
+  if (isKeyword(keyword, 'withdist')) query.withDistance = true;
+  else if (isKeyword(keyword, 'withhash')) query.withHash = true;
+  else if (isKeyword(keyword, 'withcoord')) query.withCoordinates = true;
+  else if (isKeyword(keyword, 'any')) query.any = true;
+  else if (isKeyword(keyword, 'asc')) query.order = 'nearest';
+  else if (isKeyword(keyword, 'desc')) query.order = 'farthest';
   else return false;
   return true;
 }
 
 /** COUNT and STORE. Answers how many arguments were taken. */
-function valued(args: Args, at: number, { kind, mayStore }: Form, query: Query): number {
-  const word = args[at]!;
+function parseCountOrStore(args: Args, at: number, { kind, mayStore }: SearchForm, query: GeoQuery): number {
+  const keyword = args[at]!;
   const value = args[at + 1];
-  if (kind === 'searchstore' && isWord(word, 'storedist')) {
+  if (kind === 'searchstore' && isKeyword(keyword, 'storedist')) {
     query.storesDistance = true;
     return 1;
   }
   if (value === undefined) return 0;
-  if (isWord(word, 'count')) {
+  if (isKeyword(keyword, 'count')) {
     query.count = Number(integerArgument(value));
     if (query.count <= 0) throw new CommandError('ERR COUNT must be > 0');
     return 2;
   }
-  const storesDistance = isWord(word, 'storedist');
-  if (!mayStore || kind === 'searchstore' || !(storesDistance || isWord(word, 'store'))) return 0;
+  const storesDistance = isKeyword(keyword, 'storedist');
+  if (!mayStore || kind === 'searchstore' || !(storesDistance || isKeyword(keyword, 'store'))) return 0;
   query.store = value;
   query.storesDistance = storesDistance;
   return 2;
 }
 
 /** FROM and BY, of GEOSEARCH. Answers how many arguments were taken. */
-function searched(args: Args, at: number, { kind }: Form, set: Sorted | undefined, query: Query): number {
+function parseCenterOrShape(
+  args: Args,
+  at: number,
+  { kind }: SearchForm,
+  set: Sorted | undefined,
+  query: GeoQuery,
+): number {
   if (kind !== 'search' && kind !== 'searchstore') return 0;
-  const [word, first, second, third] = args.slice(at, at + 4);
-  const from = centerGiven(query);
+  const [keyword, first, second, third] = args.slice(at, at + 4);
+  const source = centerSource(query);
   if (query.shape?.kind === 'polygon') return 0;
-  if (isWord(word!, 'bypolygon') && second !== undefined && from === undefined && query.shape === undefined) {
-    const vertices = polygonVertices(args, at + 1);
+  if (
+    isKeyword(keyword!, 'bypolygon') &&
+    second !== undefined &&
+    source === undefined &&
+    query.shape === undefined
+  ) {
+    const vertices = parsePolygonVertices(args, at + 1);
     query.shape = { kind: 'polygon', vertices, unitM: 1 };
     query.center = polygonCentroid(vertices);
     return 2 + 2 * vertices.length;
   }
-  if (isWord(word!, 'frommember') && first !== undefined && from !== 'place') {
-    query.hasCenter = true;
-    if (set !== undefined) query.center = placeOfMember(set, first);
+  if (isKeyword(keyword!, 'frommember') && first !== undefined && source !== 'place') {
+    query.isFromMember = true;
+    if (set !== undefined) query.center = lookupMemberPoint(set, first);
     return 2;
   }
   if (second === undefined) return 0;
-  if (isWord(word!, 'fromlonlat') && from !== 'member') {
-    query.center = placeArgument(first!, second);
+  if (isKeyword(keyword!, 'fromlonlat') && source !== 'member') {
+    query.center = parsePoint(first!, second);
     return 3;
   }
-  if (isWord(word!, 'byradius') && query.shape?.kind !== 'box') {
-    query.shape = circle(first!, second);
+  if (isKeyword(keyword!, 'byradius') && query.shape?.kind !== 'box') {
+    query.shape = parseCircle(first!, second);
     return 3;
   }
-  if (third === undefined || !isWord(word!, 'bybox') || query.shape?.kind === 'circle') return 0;
-  query.shape = box(first!, second, third);
+  if (third === undefined || !isKeyword(keyword!, 'bybox') || query.shape?.kind === 'circle') return 0;
+  query.shape = parseBox(first!, second, third);
   return 4;
 }
 
-function centerGiven({ hasCenter, center }: Query): 'member' | 'place' | undefined {
-  if (hasCenter) return 'member';
+function centerSource({ isFromMember, center }: GeoQuery): 'member' | 'place' | undefined {
+  if (isFromMember) return 'member';
   return center === undefined ? undefined : 'place';
 }
 
-function checkQuery(args: Args, { kind }: Form, query: Query): void {
-  if (query.store !== undefined && (query.withDistance || query.withHash || query.withPlace)) {
+function checkQuery(args: Args, { kind }: SearchForm, query: GeoQuery): void {
+  if (query.store !== undefined && (query.withDistance || query.withHash || query.withCoordinates)) {
     const name = kind === 'searchstore' ? 'GEOSEARCHSTORE' : 'STORE option in GEORADIUS';
     throw new CommandError(`ERR ${name} is not compatible with WITHDIST, WITHHASH and WITHCOORD options`);
   }
   const isSearch = kind === 'search' || kind === 'searchstore';
   const name = args[0]!.toString('latin1');
-  if (isSearch && centerGiven(query) === undefined) {
+  if (isSearch && centerSource(query) === undefined) {
     throw new CommandError(`ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for ${name}`);
   }
   if (isSearch && query.shape === undefined) {

@@ -5,7 +5,7 @@
  * bits. Only operations that IEEE 754 defines exactly are used, so every replica computes the same result.
  */
 
-type Wide = readonly [high: number, low: number];
+type DoubleDouble = readonly [high: number, low: number];
 
 /** Splits a double into two halves of 26 bits, whose products are exact. */
 const SPLITTER = 134_217_729;
@@ -29,9 +29,9 @@ export function roundedArcsine(value: number, estimate: number): number {
 }
 
 /** The series of the cosine begins with the power 0, that of the sine with the power 1. */
-function taylor(angle: number, firstPower: 0 | 1): Wide {
+function taylor(angle: number, firstPower: 0 | 1): DoubleDouble {
   const factor = exactProduct(angle, -angle);
-  let term: Wide = [firstPower === 0 ? 1 : angle, 0];
+  let term: DoubleDouble = [firstPower === 0 ? 1 : angle, 0];
   let sum = term;
   const smallest = Math.abs(term[0]) * NEGLIGIBLE;
   for (let power = firstPower + 2; Math.abs(term[0]) > smallest; power += 2) {
@@ -41,13 +41,13 @@ function taylor(angle: number, firstPower: 0 | 1): Wide {
   return sum;
 }
 
-function exactSum(a: number, b: number): Wide {
+function exactSum(a: number, b: number): DoubleDouble {
   const sum = a + b;
   const fromB = sum - a;
   return [sum, a - (sum - fromB) + (b - fromB)];
 }
 
-function exactProduct(a: number, b: number): Wide {
+function exactProduct(a: number, b: number): DoubleDouble {
   const product = a * b;
   const [aHigh, bHigh] = [highHalf(a), highHalf(b)];
   const [aLow, bLow] = [a - aHigh, b - bHigh];
@@ -59,17 +59,17 @@ function highHalf(value: number): number {
   return scaled - (scaled - value);
 }
 
-function add(a: Wide, b: Wide): Wide {
+function add(a: DoubleDouble, b: DoubleDouble): DoubleDouble {
   const [high, low] = exactSum(a[0], b[0]);
   return exactSum(high, low + a[1] + b[1]);
 }
 
-function multiply(a: Wide, b: Wide): Wide {
+function multiply(a: DoubleDouble, b: DoubleDouble): DoubleDouble {
   const [high, low] = exactProduct(a[0], b[0]);
   return exactSum(high, low + a[0] * b[1] + a[1] * b[0]);
 }
 
-function divide(a: Wide, divisor: number): Wide {
+function divide(a: DoubleDouble, divisor: number): DoubleDouble {
   const quotient = a[0] / divisor;
   const [high, low] = exactProduct(quotient, divisor);
   return exactSum(quotient, (a[0] - high - low + a[1]) / divisor);

@@ -8,18 +8,18 @@
 import { roundedArcsine, roundedCosine, roundedSine } from './rounded-trigonometry.js';
 
 const EARTH_RADIUS_M = 6372797.560856;
-const RADIANS_A_DEGREE = Math.PI / 180;
+const RADIANS_PER_DEGREE = Math.PI / 180;
 const HALF_PI = Math.PI / 2;
 /** The longest distance: half a great circle. */
-export const FARTHEST_M = EARTH_RADIUS_M * Math.PI;
+export const DISTANCE_MAX_M = EARTH_RADIUS_M * Math.PI;
 
 /** Degrees. */
-export interface Place {
+export interface GeoPoint {
   readonly longitude: number;
   readonly latitude: number;
 }
 
-export type Distance = (one: Place, other: Place) => number;
+export type Distance = (a: GeoPoint, b: GeoPoint) => number;
 
 interface Trigonometry {
   sine(angle: number): number;
@@ -35,45 +35,47 @@ const ROUNDED: Trigonometry = {
 };
 
 /** The distance by Redis' formula. It may differ from Redis' in the last digit or two. */
-export const distanceM: Distance = (one, other) =>
-  haversineM(one, other, radians(other.longitude) - radians(one.longitude), SERIES);
+export const distanceM: Distance = (a, b) =>
+  haversineM(a, b, radians(b.longitude) - radians(a.longitude), SERIES);
 
 /** Slower than `distanceM`, but with correctly rounded functions as in Redis' C library. For distances that are stored with all digits. */
-export const exactDistanceM: Distance = (one, other) =>
-  haversineM(one, other, radians(other.longitude) - radians(one.longitude), ROUNDED);
+export const exactDistanceM: Distance = (a, b) =>
+  haversineM(a, b, radians(b.longitude) - radians(a.longitude), ROUNDED);
 
 /** The distance for log entries below `REDIS_74_LEVEL`, which subtract the longitudes before they convert them to radians. */
-export const legacyDistanceM: Distance = (one, other) =>
-  haversineM(one, other, radians(other.longitude - one.longitude), SERIES);
+export const legacyDistanceM: Distance = (a, b) =>
+  haversineM(a, b, radians(b.longitude - a.longitude), SERIES);
 
 /** `across` is the difference of the longitudes in radians. */
-function haversineM(one: Place, other: Place, across: number, math: Trigonometry): number {
-  const acrossHalf = math.sine(across / 2);
-  if (acrossHalf === 0) return distanceOfLatitudesM(one.latitude, other.latitude);
-  const [south, north] = [radians(one.latitude), radians(other.latitude)];
-  const upHalf = math.sine((north - south) / 2);
-  const haversine = upHalf * upHalf + math.cosine(south) * math.cosine(north) * acrossHalf * acrossHalf;
+function haversineM(a: GeoPoint, b: GeoPoint, longitudeDelta: number, math: Trigonometry): number {
+  const sinHalfLongitude = math.sine(longitudeDelta / 2);
+  if (sinHalfLongitude === 0) return latitudeDistanceM(a.latitude, b.latitude);
+  const [south, north] = [radians(a.latitude), radians(b.latitude)];
+  const sinHalfLatitude = math.sine((north - south) / 2);
+  const haversine =
+    sinHalfLatitude * sinHalfLatitude +
+    math.cosine(south) * math.cosine(north) * sinHalfLongitude * sinHalfLongitude;
   return 2 * EARTH_RADIUS_M * math.arcsine(Math.sqrt(haversine));
 }
 
-export function distanceOfLatitudesM(one: number, other: number): number {
-  return EARTH_RADIUS_M * Math.abs(radians(other) - radians(one));
+export function latitudeDistanceM(a: number, b: number): number {
+  return EARTH_RADIUS_M * Math.abs(radians(b) - radians(a));
 }
 
 /** Degrees of latitude that a way to the north crosses. */
-export function latitudesWithin(meters: number): number {
-  return meters / EARTH_RADIUS_M / RADIANS_A_DEGREE;
+export function metersToLatitudeDegrees(meters: number): number {
+  return meters / EARTH_RADIUS_M / RADIANS_PER_DEGREE;
 }
 
 /** Degrees of longitude that may lie within the distance, where no latitude is above `latitude`. */
-export function longitudesWithin(meters: number, latitude: number): number {
-  if (meters >= FARTHEST_M) return 180;
+export function metersToLongitudeDegrees(meters: number, latitude: number): number {
+  if (meters >= DISTANCE_MAX_M) return 180;
   const half = sine(meters / EARTH_RADIUS_M / 2) / cosine(radians(latitude));
-  return half >= 1 ? 180 : (2 * arcsine(half)) / RADIANS_A_DEGREE;
+  return half >= 1 ? 180 : (2 * arcsine(half)) / RADIANS_PER_DEGREE;
 }
 
 function radians(degrees: number): number {
-  return degrees * RADIANS_A_DEGREE;
+  return degrees * RADIANS_PER_DEGREE;
 }
 
 /** For -pi to pi. */

@@ -5,163 +5,164 @@
  * named twice is handled twice, as if by two commands.
  */
 
-import { LATEST_FIELD_MS } from '../../rdb/value.js';
+import { FIELD_EXPIRY_MS_MAX } from '../../rdb/value.js';
 import { array, integer, NULL, type Reply } from '../../resp/reply.js';
 import type { EditableFields, Pair, ReadContext, Txn, WriteContext } from '../../slot/model/txn.js';
-import { packed, unpacked } from '../../util/bytes.js';
-import { traits } from '../core/command-flags.js';
-import type { Args, ReadRow, WriteRow } from '../core/command-spec.js';
+import { fromLatin1, toLatin1 } from '../../util/bytes.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import type { Args, ReadCommand, WriteCommand } from '../core/command-spec.js';
 import { invalidExpireTime } from '../core/errors.js';
-import { followsRedis74 } from '../core/feature-levels.js';
-import { CHANGE_KEY, READ_KEY, TAKE_KEY, UPDATE_KEY } from '../core/key-specs.js';
+import { usesRedis74Behavior } from '../core/feature-levels.js';
+import { READ_DELETE_KEY, READ_KEY, READ_UPDATE_KEY, UPDATE_KEY } from '../core/key-specs.js';
 import { MILLISECONDS, MILLISECONDS_AT, SECONDS, SECONDS_AT, type TimeUnit } from '../keys/expire-time.js';
-import { holds } from '../keys/expiry.js';
+import { conditionHolds } from '../keys/expiry.js';
 import {
   type AccessOptions,
-  expireOptions,
-  fieldExpireAt,
-  fieldsAfterKey,
-  hgetexOptions,
-  hsetexOptions,
+  parseExpireOptions,
+  parseFieldExpireAt,
+  parseFieldsClause,
+  parseHgetexOptions,
+  parseHsetexOptions,
 } from './field-options.js';
-import { editHash, hashAt, valueReply } from './hash.js';
+import { editHash, openHash, valueReply } from './hash.js';
 
-const SHARED = {
+const COMMON = {
   group: 'hash',
   complexity: 'O(M*log(N)) with M being the number of fields given.',
 } as const;
 
 const NO_FIELD = integer(-2);
 const NO_EXPIRY = integer(-1);
-const REFUSED = integer(0);
+const CONDITION_NOT_MET = integer(0);
 const DONE = integer(1);
 const DELETED = integer(2);
 
 /** Each name once. */
-function distinct(names: readonly Buffer[]): Buffer[] {
-  return [...new Set(names.map(packed))].map(unpacked);
+function deduplicate(names: readonly Buffer[]): Buffer[] {
+  return [...new Set(names.map(toLatin1))].map(fromLatin1);
 }
 
 /** Fields that are there get another expiry, or go where it is past. */
 function expireFields(hash: EditableFields, names: readonly Buffer[], atMs: number, nowMs: number): void {
   if (names.length === 0) return;
-  if (atMs <= nowMs) hash.deleteAll(distinct(names));
-  else hash.expire(distinct(names).map((name) => ({ name, atMs })));
+  if (atMs <= nowMs) hash.deleteAll(deduplicate(names));
+  else hash.expire(deduplicate(names).map((name) => ({ name, atMs })));
 }
 
 /** Redis rejects later times, and so could not load an export that contains one. */
-function checkLimit(atMs: number | undefined, ctx: WriteContext, command: string): void {
-  if (atMs !== undefined && atMs > LATEST_FIELD_MS && followsRedis74(ctx)) throw invalidExpireTime(command);
+function checkExpiryLimit(atMs: number | undefined, ctx: WriteContext, command: string): void {
+  if (atMs !== undefined && atMs > FIELD_EXPIRY_MS_MAX && usesRedis74Behavior(ctx))
+    throw invalidExpireTime(command);
 }
 
-function expireRow(name: string, summary: string, unit: TimeUnit): WriteRow {
+function expireCommand(name: string, summary: string, unit: TimeUnit): WriteCommand {
   return {
     name,
     summary,
     since: '7.4.0',
     level: 2,
-    ...SHARED,
+    ...COMMON,
     arity: -6,
-    ...traits('hash', ['write', 'denyoom', 'fast']),
+    ...flagsAndCategories('hash', ['write', 'denyoom', 'fast']),
     keys: UPDATE_KEY,
     validate(args) {
-      fieldExpireAt(args[2]!, unit, 0, name);
-      expireOptions(args);
+      parseFieldExpireAt(args[2]!, unit, 0, name);
+      parseExpireOptions(args);
     },
     write(txn, args, ctx) {
-      const atMs = fieldExpireAt(args[2]!, unit, ctx.nowMs, name);
-      checkLimit(atMs, ctx, name);
+      const atMs = parseFieldExpireAt(args[2]!, unit, ctx.nowMs, name);
+      checkExpiryLimit(atMs, ctx, name);
       return runExpire(txn, args, atMs, ctx.nowMs);
     },
   };
 }
 
 function runExpire(txn: Txn, args: Args, atMs: number, nowMs: number): Reply {
-  const { fields, condition } = expireOptions(args);
+  const { fields, condition } = parseExpireOptions(args);
   const hash = editHash(txn, args[1]!);
   const values = hash.getAll(fields);
   const expiries = hash.expiries(fields);
   const changed = new Set<string>();
-  const chosen: Buffer[] = [];
+  const toExpire: Buffer[] = [];
   const replies = fields.map((field, i) => {
-    const isSecond = changed.has(packed(field));
-    if (values[i] === undefined || (isSecond && atMs <= nowMs)) return NO_FIELD;
-    const current = isSecond ? atMs : expiries[i];
-    if (condition !== undefined && !holds(condition, current, atMs)) return REFUSED;
-    changed.add(packed(field));
-    chosen.push(field);
+    const isRepeat = changed.has(toLatin1(field));
+    if (values[i] === undefined || (isRepeat && atMs <= nowMs)) return NO_FIELD;
+    const current = isRepeat ? atMs : expiries[i];
+    if (condition !== undefined && !conditionHolds(condition, current, atMs)) return CONDITION_NOT_MET;
+    changed.add(toLatin1(field));
+    toExpire.push(field);
     return atMs <= nowMs ? DELETED : DONE;
   });
-  expireFields(hash, chosen, atMs, nowMs);
+  expireFields(hash, toExpire, atMs, nowMs);
   return array(replies);
 }
 
-type Measure = (atMs: number, ctx: ReadContext) => number;
+type ExpiryFormat = (atMs: number, ctx: ReadContext) => number;
 
-function timeRow(name: string, summary: string, measure: Measure): ReadRow {
+function ttlCommand(name: string, summary: string, format: ExpiryFormat): ReadCommand {
   return {
     name,
     summary,
     since: '7.4.0',
     level: 2,
-    ...SHARED,
+    ...COMMON,
     arity: -5,
-    ...traits('hash', ['readonly', 'fast']),
+    ...flagsAndCategories('hash', ['readonly', 'fast']),
     keys: READ_KEY,
-    validate: (args) => void fieldsAfterKey(args),
+    validate: (args) => void parseFieldsClause(args),
     read(view, args, ctx) {
-      const fields = fieldsAfterKey(args);
-      const hash = hashAt(view, args[1]!);
+      const fields = parseFieldsClause(args);
+      const hash = openHash(view, args[1]!);
       const values = hash?.getAll(fields);
       const expiries = hash?.expiries(fields);
       return array(
         fields.map((_, i) => {
           const atMs = expiries?.[i];
           if (values?.[i] === undefined) return NO_FIELD;
-          return atMs === undefined ? NO_EXPIRY : integer(measure(atMs, ctx));
+          return atMs === undefined ? NO_EXPIRY : integer(format(atMs, ctx));
         }),
       );
     },
   };
 }
 
-const remainingMs: Measure = (atMs, { nowMs }) => atMs - nowMs;
+const remainingMs: ExpiryFormat = (atMs, { nowMs }) => atMs - nowMs;
 /** Rounded up, unlike those of keys. */
-const inSeconds = (ms: number): number => Math.ceil(ms / 1000);
+const toSeconds = (ms: number): number => Math.ceil(ms / 1000);
 
 const hpersist = {
   name: 'hpersist',
   summary: 'Removes the expiration time of each given field.',
   since: '7.4.0',
   level: 2,
-  ...SHARED,
+  ...COMMON,
   arity: -5,
-  ...traits('hash', ['write', 'fast']),
+  ...flagsAndCategories('hash', ['write', 'fast']),
   keys: UPDATE_KEY,
-  validate: (args: Args) => void fieldsAfterKey(args),
+  validate: (args: Args) => void parseFieldsClause(args),
   write(txn, args) {
-    const fields = fieldsAfterKey(args);
+    const fields = parseFieldsClause(args);
     const hash = editHash(txn, args[1]!);
     const values = hash.getAll(fields);
     const expiries = hash.expiries(fields);
     const persisted = new Set<string>();
     const replies = fields.map((field, i) => {
       if (values[i] === undefined) return NO_FIELD;
-      if (expiries[i] === undefined || persisted.has(packed(field))) return NO_EXPIRY;
-      persisted.add(packed(field));
+      if (expiries[i] === undefined || persisted.has(toLatin1(field))) return NO_EXPIRY;
+      persisted.add(toLatin1(field));
       return DONE;
     });
-    persist(hash, [...persisted].map(unpacked));
+    persist(hash, [...persisted].map(fromLatin1));
     return array(replies);
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 function persist(hash: EditableFields, names: readonly Buffer[]): void {
   if (names.length > 0) hash.expire(names.map((name) => ({ name, atMs: undefined })));
 }
 
-function givenExpireAt({ expiry }: AccessOptions, nowMs: number, command: string): number | undefined {
-  return expiry && fieldExpireAt(expiry.time, expiry.unit, nowMs, command);
+function requestedExpiry({ expiry }: AccessOptions, nowMs: number, command: string): number | undefined {
+  return expiry && parseFieldExpireAt(expiry.time, expiry.unit, nowMs, command);
 }
 
 const hgetex = {
@@ -169,62 +170,64 @@ const hgetex = {
   summary: 'Returns the values of fields, and sets or removes their expiration.',
   since: '8.0.0',
   level: 2,
-  ...SHARED,
+  ...COMMON,
   arity: -5,
-  ...traits('hash', ['write', 'fast']),
-  keys: CHANGE_KEY,
-  validate: (args: Args) => void givenExpireAt(hgetexOptions(args), 0, 'hgetex'),
+  ...flagsAndCategories('hash', ['write', 'fast']),
+  keys: READ_UPDATE_KEY,
+  validate: (args: Args) => void requestedExpiry(parseHgetexOptions(args), 0, 'hgetex'),
   write(txn, args, ctx) {
     const { nowMs } = ctx;
-    const options = hgetexOptions(args);
+    const options = parseHgetexOptions(args);
     const { fields } = options;
     const hash = editHash(txn, args[1]!);
     const values = hash.getAll(fields);
-    const there = fields.filter((_, i) => values[i] !== undefined);
-    const atMs = givenExpireAt(options, nowMs, 'hgetex');
-    checkLimit(atMs, ctx, 'hgetex');
-    if (atMs !== undefined) expireFields(hash, there, atMs, nowMs);
-    if (options.isWordGiven) {
-      const expiries = hash.expiries(there);
-      persist(hash, distinct(there.filter((_, i) => expiries[i] !== undefined)));
+    const existing = fields.filter((_, i) => values[i] !== undefined);
+    const atMs = requestedExpiry(options, nowMs, 'hgetex');
+    checkExpiryLimit(atMs, ctx, 'hgetex');
+    if (atMs !== undefined) expireFields(hash, existing, atMs, nowMs);
+    if (options.hasTtlFlag) {
+      const expiries = hash.expiries(existing);
+      persist(hash, deduplicate(existing.filter((_, i) => expiries[i] !== undefined)));
     }
     return array(values.map(valueReply));
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 const hsetex = {
   name: 'hsetex',
   summary: 'Sets fields with one expiration, optionally only if all or none of them exist.',
   since: '8.0.0',
   level: 2,
-  ...SHARED,
+  ...COMMON,
   arity: -6,
-  ...traits('hash', ['write', 'denyoom', 'fast']),
+  ...flagsAndCategories('hash', ['write', 'denyoom', 'fast']),
   keys: UPDATE_KEY,
-  validate: (args: Args) => void givenExpireAt(hsetexOptions(args), 0, 'hsetex'),
+  validate: (args: Args) => void requestedExpiry(parseHsetexOptions(args), 0, 'hsetex'),
   write(txn, args, ctx) {
     const { nowMs } = ctx;
-    const options = hsetexOptions(args);
+    const options = parseHsetexOptions(args);
     // An invalid time is an error even if the condition fails. Entries of lower levels check the condition first.
-    if (followsRedis74(ctx)) checkLimit(givenExpireAt(options, nowMs, 'hsetex'), ctx, 'hsetex');
+    if (usesRedis74Behavior(ctx)) checkExpiryLimit(requestedExpiry(options, nowMs, 'hsetex'), ctx, 'hsetex');
     const pairs: Pair[] = [];
     for (let at = 0; at < options.fields.length; at += 2) {
       pairs.push({ key: options.fields[at]!, value: options.fields[at + 1]! });
     }
-    const names = distinct(pairs.map(({ key }) => key));
+    const names = deduplicate(pairs.map(({ key }) => key));
     const hash = editHash(txn, args[1]!);
-    if (!mayBeSet(hash, names, options.condition)) return REFUSED;
-    const kept = options.isWordGiven ? hash.expiries(names) : [];
+    if (!conditionAllowsSet(hash, names, options.condition)) return CONDITION_NOT_MET;
+    const oldExpiries = options.hasTtlFlag ? hash.expiries(names) : [];
     hash.putAll(pairs);
-    const atMs = givenExpireAt(options, nowMs, 'hsetex');
+    const atMs = requestedExpiry(options, nowMs, 'hsetex');
     if (atMs !== undefined) expireFields(hash, names, atMs, nowMs);
-    const keeping = names.map((name, i) => ({ name, atMs: kept[i] })).filter((one) => one.atMs !== undefined);
-    if (keeping.length > 0) hash.expire(keeping);
+    const toRestore = names
+      .map((name, i) => ({ name, atMs: oldExpiries[i] }))
+      .filter((field) => field.atMs !== undefined);
+    if (toRestore.length > 0) hash.expire(toRestore);
     return DONE;
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
-function mayBeSet(
+function conditionAllowsSet(
   hash: EditableFields,
   names: readonly Buffer[],
   condition: AccessOptions['condition'],
@@ -238,41 +241,43 @@ const hgetdel = {
   summary: 'Returns the values of fields and deletes them. Deletes the hash if no fields remain.',
   since: '8.0.0',
   level: 2,
-  ...SHARED,
+  ...COMMON,
   arity: -5,
-  ...traits('hash', ['write', 'fast']),
-  keys: TAKE_KEY,
-  validate: (args: Args) => void fieldsAfterKey(args),
+  ...flagsAndCategories('hash', ['write', 'fast']),
+  keys: READ_DELETE_KEY,
+  validate: (args: Args) => void parseFieldsClause(args),
   write(txn, args) {
-    const fields = fieldsAfterKey(args);
+    const fields = parseFieldsClause(args);
     const hash = editHash(txn, args[1]!);
     const values = hash.getAll(fields);
-    const taken = new Set<string>();
+    const deleted = new Set<string>();
     const replies = fields.map((field, i) => {
-      if (taken.has(packed(field))) return NULL;
-      taken.add(packed(field));
+      if (deleted.has(toLatin1(field))) return NULL;
+      deleted.add(toLatin1(field));
       return valueReply(values[i]);
     });
-    hash.deleteAll([...taken].map(unpacked));
+    hash.deleteAll([...deleted].map(fromLatin1));
     return array(replies);
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
-export const hashExpiryRows = [
-  expireRow('hexpire', 'Sets the expiration time of fields in seconds.', SECONDS),
-  expireRow('hpexpire', 'Sets the expiration time of fields in milliseconds.', MILLISECONDS),
-  expireRow('hexpireat', 'Sets the expiration time of fields to a Unix timestamp.', SECONDS_AT),
-  expireRow(
+export const hashExpiryCommands = [
+  expireCommand('hexpire', 'Sets the expiration time of fields in seconds.', SECONDS),
+  expireCommand('hpexpire', 'Sets the expiration time of fields in milliseconds.', MILLISECONDS),
+  expireCommand('hexpireat', 'Sets the expiration time of fields to a Unix timestamp.', SECONDS_AT),
+  expireCommand(
     'hpexpireat',
     'Sets the expiration time of fields to a Unix milliseconds timestamp.',
     MILLISECONDS_AT,
   ),
-  timeRow('httl', 'Returns the expiration times of fields in seconds.', (at, ctx) =>
-    inSeconds(remainingMs(at, ctx)),
+  ttlCommand('httl', 'Returns the expiration times of fields in seconds.', (at, ctx) =>
+    toSeconds(remainingMs(at, ctx)),
   ),
-  timeRow('hpttl', 'Returns the expiration times of fields in milliseconds.', remainingMs),
-  timeRow('hexpiretime', 'Returns the expiration times of fields as Unix timestamps.', (at) => inSeconds(at)),
-  timeRow(
+  ttlCommand('hpttl', 'Returns the expiration times of fields in milliseconds.', remainingMs),
+  ttlCommand('hexpiretime', 'Returns the expiration times of fields as Unix timestamps.', (at) =>
+    toSeconds(at),
+  ),
+  ttlCommand(
     'hpexpiretime',
     'Returns the expiration times of fields as Unix milliseconds timestamps.',
     (at) => at,

@@ -3,19 +3,19 @@
  *
  * Three generations of them check differently; the texts are those of Redis 8.
  */
-import { INT64_MAX, integerArgument, isWord } from '../core/arguments.js';
+import { INT64_MAX, integerArgument, isKeyword } from '../core/arguments.js';
 import { type Args, CommandError } from '../core/command-spec.js';
-import { quoted, wrongArity } from '../core/errors.js';
-import { expireAt, type TimeUnit } from '../keys/expire-time.js';
+import { quoteArg, wrongArity } from '../core/errors.js';
+import { parseExpireAt, type TimeUnit } from '../keys/expire-time.js';
 import { CONDITIONS, type Condition } from '../keys/expiry.js';
-import { type GivenExpiry, unitNamed } from '../strings/string.js';
+import { type ExpiryOption, parseExpiryUnit } from '../strings/string.js';
 
 /** KEY FIELDS COUNT FIELD ..., and nothing else. */
-export function fieldsAfterKey(args: Args): readonly Buffer[] {
-  if (!isWord(args[2]!, 'fields')) {
+export function parseFieldsClause(args: Args): readonly Buffer[] {
+  if (!isKeyword(args[2]!, 'fields')) {
     throw new CommandError('ERR Mandatory argument FIELDS is missing or not at the right position');
   }
-  const count = positive(args[3]!, 'Number of fields must be a positive integer');
+  const count = parseFieldCount(args[3]!, 'Number of fields must be a positive integer');
   const fields = args.slice(4);
   if (count !== fields.length) {
     throw new CommandError('ERR The `numfields` parameter must match the number of arguments');
@@ -24,23 +24,23 @@ export function fieldsAfterKey(args: Args): readonly Buffer[] {
 }
 
 /** Behind the word FIELDS, which is at `at`; `width` 2: each with its value. */
-function countedFields(args: Args, at: number, width: 1 | 2, mistake: string): readonly Buffer[] {
-  const count = positive(args[at + 1]!, mistake);
-  const fields = args.slice(at + 2, at + 2 + count * width);
-  if (fields.length < count * width) throw new CommandError('ERR wrong number of arguments');
+function parseCountedFields(args: Args, at: number, argsPerField: 1 | 2, message: string): readonly Buffer[] {
+  const count = parseFieldCount(args[at + 1]!, message);
+  const fields = args.slice(at + 2, at + 2 + count * argsPerField);
+  if (fields.length < count * argsPerField) throw new CommandError('ERR wrong number of arguments');
   return fields;
 }
 
-function positive(bytes: Buffer, mistake: string): number {
-  const count = integerArgument(bytes, `ERR ${mistake}`);
-  if (count < 1 || count > INT64_MAX) throw new CommandError(`ERR ${mistake}`);
+function parseFieldCount(bytes: Buffer, message: string): number {
+  const count = integerArgument(bytes, `ERR ${message}`);
+  if (count < 1 || count > INT64_MAX) throw new CommandError(`ERR ${message}`);
   return Number(count);
 }
 
 /** A moment that may be past, but not before the beginning. */
-export function fieldExpireAt(time: Buffer, unit: TimeUnit, nowMs: number, command: string): number {
+export function parseFieldExpireAt(time: Buffer, unit: TimeUnit, nowMs: number, command: string): number {
   if (integerArgument(time) < 0) throw new CommandError('ERR invalid expire time, must be >= 0');
-  return expireAt(time, unit, nowMs, command);
+  return parseExpireAt(time, unit, nowMs, command);
 }
 
 export interface ExpireOptions {
@@ -49,87 +49,87 @@ export interface ExpireOptions {
 }
 
 /** KEY TIME [NX | XX | GT | LT] FIELDS COUNT FIELD ..., in any order from TIME on. */
-export function expireOptions(args: Args): ExpireOptions {
+export function parseExpireOptions(args: Args): ExpireOptions {
   let fields: readonly Buffer[] | undefined;
   const conditions = new Set<Condition>();
   for (let at = 3; at < args.length; at++) {
-    const word = args[at]!;
-    const condition = CONDITIONS.find((name) => isWord(word, name));
+    const keyword = args[at]!;
+    const condition = CONDITIONS.find((name) => isKeyword(keyword, name));
     if (condition !== undefined) {
       conditions.add(condition);
       continue;
     }
-    if (!isWord(word, 'fields')) throw new CommandError(`ERR unknown argument: ${quoted(word)}`);
-    if (fields !== undefined) throw new CommandError(TWICE);
+    if (!isKeyword(keyword, 'fields')) throw new CommandError(`ERR unknown argument: ${quoteArg(keyword)}`);
+    if (fields !== undefined) throw new CommandError(DUPLICATE_FIELDS);
     if (at >= args.length - 2) {
       throw new CommandError('ERR FIELDS requires at least numfields and one field argument');
     }
-    fields = countedFields(args, at, 1, 'Parameter `numFields` should be greater than 0');
+    fields = parseCountedFields(args, at, 1, 'Parameter `numFields` should be greater than 0');
     at += 1 + fields.length;
   }
-  if (fields === undefined) throw new CommandError(MISSING);
+  if (fields === undefined) throw new CommandError(MISSING_FIELDS);
   if (conditions.size > 1) throw new CommandError('ERR Multiple condition flags specified');
   return { fields, condition: [...conditions][0] };
 }
 
-const TWICE = 'ERR FIELDS keyword specified multiple times';
-const MISSING = 'ERR missing FIELDS argument';
+const DUPLICATE_FIELDS = 'ERR FIELDS keyword specified multiple times';
+const MISSING_FIELDS = 'ERR missing FIELDS argument';
 
 export interface AccessOptions {
   /** The fields; for HSETEX with their values. */
   readonly fields: readonly Buffer[];
-  readonly expiry: GivenExpiry | undefined;
+  readonly expiry: ExpiryOption | undefined;
   /** PERSIST of HGETEX, which removes expiries; KEEPTTL of HSETEX, which keeps them. */
-  readonly isWordGiven: boolean;
+  readonly hasTtlFlag: boolean;
   readonly condition: 'fnx' | 'fxx' | undefined;
 }
 
 /** KEY [EX | PX | EXAT | PXAT TIME | PERSIST] FIELDS COUNT FIELD ..., in any order. */
-export function hgetexOptions(args: Args): AccessOptions {
-  return accessOptions(args, 'persist', 1);
+export function parseHgetexOptions(args: Args): AccessOptions {
+  return parseAccessOptions(args, 'persist', 1);
 }
 
 /** KEY [FNX | FXX] [EX | PX | EXAT | PXAT TIME | KEEPTTL] FIELDS COUNT FIELD VALUE ..., in any order. */
-export function hsetexOptions(args: Args): AccessOptions {
-  return accessOptions(args, 'keepttl', 2);
+export function parseHsetexOptions(args: Args): AccessOptions {
+  return parseAccessOptions(args, 'keepttl', 2);
 }
 
-function accessOptions(args: Args, ownWord: 'persist' | 'keepttl', width: 1 | 2): AccessOptions {
-  let options: AccessOptions = { fields: [], expiry: undefined, isWordGiven: false, condition: undefined };
-  const checkAlone = (): void => {
-    if (options.expiry === undefined && !options.isWordGiven) return;
-    const word = ownWord.toUpperCase();
-    throw new CommandError(`ERR Only one of EX, PX, EXAT, PXAT or ${word} arguments can be specified`);
+function parseAccessOptions(args: Args, ttlFlag: 'persist' | 'keepttl', argsPerField: 1 | 2): AccessOptions {
+  let options: AccessOptions = { fields: [], expiry: undefined, hasTtlFlag: false, condition: undefined };
+  const checkNoExpiryOption = (): void => {
+    if (options.expiry === undefined && !options.hasTtlFlag) return;
+    const keyword = ttlFlag.toUpperCase();
+    throw new CommandError(`ERR Only one of EX, PX, EXAT, PXAT or ${keyword} arguments can be specified`);
   };
   for (let at = 2; at < args.length; at++) {
-    const word = args[at]!;
-    const unit = unitNamed(word);
+    const keyword = args[at]!;
+    const unit = parseExpiryUnit(keyword);
     const time = args[at + 1];
-    if (isWord(word, 'fields')) {
-      if (options.fields.length > 0) throw new CommandError(TWICE);
-      if (time === undefined) throw new CommandError(wrongArity(width === 1 ? 'hgetex' : 'hsetex'));
-      const fields = countedFields(args, at, width, 'invalid number of fields');
+    if (isKeyword(keyword, 'fields')) {
+      if (options.fields.length > 0) throw new CommandError(DUPLICATE_FIELDS);
+      if (time === undefined) throw new CommandError(wrongArity(argsPerField === 1 ? 'hgetex' : 'hsetex'));
+      const fields = parseCountedFields(args, at, argsPerField, 'invalid number of fields');
       options = { ...options, fields };
       at += 1 + fields.length;
     } else if (unit !== undefined) {
-      checkAlone();
+      checkNoExpiryOption();
       if (time === undefined) throw new CommandError('ERR missing expire time');
       options = { ...options, expiry: { unit, time } };
       at++;
-    } else if (isWord(word, ownWord)) {
-      checkAlone();
-      options = { ...options, isWordGiven: true };
+    } else if (isKeyword(keyword, ttlFlag)) {
+      checkNoExpiryOption();
+      options = { ...options, hasTtlFlag: true };
     } else {
-      options = { ...options, condition: conditionOf(word, options, width) };
+      options = { ...options, condition: parseCondition(keyword, options, argsPerField) };
     }
   }
-  if (options.fields.length === 0) throw new CommandError(MISSING);
+  if (options.fields.length === 0) throw new CommandError(MISSING_FIELDS);
   return options;
 }
 
-function conditionOf(word: Buffer, { condition }: AccessOptions, width: 1 | 2): 'fnx' | 'fxx' {
-  const given = (['fnx', 'fxx'] as const).find((name) => width === 2 && isWord(word, name));
-  if (given === undefined) throw new CommandError(`ERR unknown argument: ${quoted(word)}`);
+function parseCondition(keyword: Buffer, { condition }: AccessOptions, argsPerField: 1 | 2): 'fnx' | 'fxx' {
+  const given = (['fnx', 'fxx'] as const).find((name) => argsPerField === 2 && isKeyword(keyword, name));
+  if (given === undefined) throw new CommandError(`ERR unknown argument: ${quoteArg(keyword)}`);
   if (condition !== undefined) {
     throw new CommandError('ERR Only one of FXX or FNX arguments can be specified');
   }

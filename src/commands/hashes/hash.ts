@@ -3,33 +3,50 @@
  *
  * A hash's fields lie in the order of their names' hashes, so HGETALL answers in that order and not in that of insertion.
  */
-import { entriesOf, listOf } from '../../resp/packer.js';
+import { buildEntries, buildList } from '../../resp/packer.js';
 import { array, bulk, integer, NULL, OK, type Reply } from '../../resp/reply.js';
 import type { EditableFields, Fields, Pair, Txn, View } from '../../slot/model/txn.js';
-import { isThere, pickOptions, picksReply, WALKED_NOTHING, walk } from '../collections/collection.js';
-import { integerArgument, isWord, parseInteger } from '../core/arguments.js';
-import { traits } from '../core/command-flags.js';
-import { type Args, CommandError, type ReadRow, type WriteRow } from '../core/command-spec.js';
+import {
+  EMPTY_SCAN_REPLY,
+  existsAs,
+  parseRandomPickOptions,
+  randomPickReply,
+  scanCollection,
+} from '../collections/collection.js';
+import { integerArgument, isKeyword, parseInteger } from '../core/arguments.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import { type Args, CommandError, type ReadCommand, type WriteCommand } from '../core/command-spec.js';
 import { wrongArity } from '../core/errors.js';
-import { followsRedis74 } from '../core/feature-levels.js';
-import { CHANGE_KEY, DELETE_KEY, INSERT_KEY, READ_KEY, SEEN_KEY, UPDATE_KEY } from '../core/key-specs.js';
-import { scanCursor } from '../keys/scan.js';
+import { usesRedis74Behavior } from '../core/feature-levels.js';
+import {
+  DELETE_KEY,
+  INSERT_KEY,
+  INSPECT_KEY,
+  READ_KEY,
+  READ_UPDATE_KEY,
+  UPDATE_KEY,
+} from '../core/key-specs.js';
+import { parseScanCursor } from '../keys/scan.js';
 import { addFloats, addIntegers, floatArgument } from '../strings/increment.js';
 
-const READ = { group: 'hash', ...traits('hash', ['readonly']), keys: READ_KEY } as const;
-const FAST_READ = { group: 'hash', ...traits('hash', ['readonly', 'fast']), keys: READ_KEY } as const;
+const READ_SPEC = { group: 'hash', ...flagsAndCategories('hash', ['readonly']), keys: READ_KEY } as const;
+const FAST_READ = {
+  group: 'hash',
+  ...flagsAndCategories('hash', ['readonly', 'fast']),
+  keys: READ_KEY,
+} as const;
 const FAST_WRITE = {
   group: 'hash',
-  ...traits('hash', ['write', 'denyoom', 'fast']),
+  ...flagsAndCategories('hash', ['write', 'denyoom', 'fast']),
   keys: UPDATE_KEY,
 } as const;
 
-export function hashAt(view: View, key: Buffer): Fields | undefined {
-  return isThere(view, key, 'hash') ? view.fields(key) : undefined;
+export function openHash(view: View, key: Buffer): Fields | undefined {
+  return existsAs(view, key, 'hash') ? view.fields(key) : undefined;
 }
 
 export function editHash(txn: Txn, key: Buffer): EditableFields {
-  isThere(txn, key, 'hash');
+  existsAs(txn, key, 'hash');
   return txn.editFields(key, 'hash');
 }
 
@@ -47,7 +64,7 @@ const hset = {
   ...FAST_WRITE,
   validate: (args: Args) => checkPairs(args, 'hset'),
   write: (txn, args) => integer(putPairs(txn, args)),
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 const hmset = {
   ...hset,
@@ -58,7 +75,7 @@ const hmset = {
     putPairs(txn, args);
     return OK;
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 function checkPairs(args: Args, name: string): void {
   if (args.length % 2 === 1) throw new CommandError(wrongArity(name));
@@ -86,7 +103,7 @@ const hsetnx = {
     hash.put(args[2]!, args[3]!);
     return integer(1);
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 const hget = {
   name: 'hget',
@@ -96,8 +113,8 @@ const hget = {
   complexity: 'O(log(N))',
   arity: 3,
   ...FAST_READ,
-  read: (view, args) => valueReply(hashAt(view, args[1]!)?.get(args[2]!)),
-} as const satisfies ReadRow;
+  read: (view, args) => valueReply(openHash(view, args[1]!)?.get(args[2]!)),
+} as const satisfies ReadCommand;
 
 const hmget = {
   name: 'hmget',
@@ -109,10 +126,10 @@ const hmget = {
   ...FAST_READ,
   read(view, args) {
     const fields = args.slice(2);
-    const values = hashAt(view, args[1]!)?.getAll(fields);
+    const values = openHash(view, args[1]!)?.getAll(fields);
     return array(fields.map((_, i) => valueReply(values?.[i])));
   },
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 const hdel = {
   name: 'hdel',
@@ -122,10 +139,10 @@ const hdel = {
   complexity: 'O(M*log(N)) with M being the number of fields to be removed.',
   arity: -3,
   group: 'hash',
-  ...traits('hash', ['write', 'fast']),
+  ...flagsAndCategories('hash', ['write', 'fast']),
   keys: DELETE_KEY,
   write: (txn, args) => integer(editHash(txn, args[1]!).deleteAll(args.slice(2))),
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 const hlen = {
   name: 'hlen',
@@ -135,9 +152,9 @@ const hlen = {
   complexity: 'O(1)',
   arity: 2,
   ...FAST_READ,
-  keys: SEEN_KEY,
-  read: (view, args) => integer(hashAt(view, args[1]!)?.count ?? 0),
-} as const satisfies ReadRow;
+  keys: INSPECT_KEY,
+  read: (view, args) => integer(openHash(view, args[1]!)?.count ?? 0),
+} as const satisfies ReadCommand;
 
 const hexists = {
   name: 'hexists',
@@ -147,9 +164,9 @@ const hexists = {
   complexity: 'O(log(N))',
   arity: 3,
   ...FAST_READ,
-  keys: SEEN_KEY,
-  read: (view, args) => integer(hashAt(view, args[1]!)?.get(args[2]!) === undefined ? 0 : 1),
-} as const satisfies ReadRow;
+  keys: INSPECT_KEY,
+  read: (view, args) => integer(openHash(view, args[1]!)?.get(args[2]!) === undefined ? 0 : 1),
+} as const satisfies ReadCommand;
 
 const hstrlen = {
   name: 'hstrlen',
@@ -159,9 +176,9 @@ const hstrlen = {
   complexity: 'O(log(N))',
   arity: 3,
   ...FAST_READ,
-  keys: SEEN_KEY,
-  read: (view, args) => integer(hashAt(view, args[1]!)?.get(args[2]!)?.length ?? 0),
-} as const satisfies ReadRow;
+  keys: INSPECT_KEY,
+  read: (view, args) => integer(openHash(view, args[1]!)?.get(args[2]!)?.length ?? 0),
+} as const satisfies ReadCommand;
 
 const hgetall = {
   name: 'hgetall',
@@ -170,13 +187,13 @@ const hgetall = {
   level: 1,
   complexity: 'O(N) where N is the size of the hash.',
   arity: 2,
-  ...READ,
+  ...READ_SPEC,
   read: (view, args) =>
-    entriesOf(
+    buildEntries(
       'map',
-      allOf(view, args, ({ key, value }) => [bulk(key), bulk(value)] as const),
+      mapFields(view, args, ({ key, value }) => [bulk(key), bulk(value)] as const),
     ),
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 const hkeys = {
   name: 'hkeys',
@@ -185,13 +202,13 @@ const hkeys = {
   level: 1,
   complexity: 'O(N) where N is the size of the hash.',
   arity: 2,
-  ...READ,
+  ...READ_SPEC,
   read: (view, args) =>
-    listOf(
+    buildList(
       'array',
-      allOf(view, args, ({ key }) => bulk(key)),
+      mapFields(view, args, ({ key }) => bulk(key)),
     ),
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 const hvals = {
   name: 'hvals',
@@ -200,16 +217,16 @@ const hvals = {
   level: 1,
   complexity: 'O(N) where N is the size of the hash.',
   arity: 2,
-  ...READ,
+  ...READ_SPEC,
   read: (view, args) =>
-    listOf(
+    buildList(
       'array',
-      allOf(view, args, ({ value }) => bulk(value)),
+      mapFields(view, args, ({ value }) => bulk(value)),
     ),
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
-function* allOf<Shown>(view: View, args: Args, show: (pair: Pair) => Shown): Generator<Shown, void> {
-  for (const pair of hashAt(view, args[1]!)?.all() ?? []) yield show(pair);
+function* mapFields<Item>(view: View, args: Args, map: (pair: Pair) => Item): Generator<Item, void> {
+  for (const pair of openHash(view, args[1]!)?.all() ?? []) yield map(pair);
 }
 
 /** A counter lives as long as it was meant to, however often it is counted up. */
@@ -228,7 +245,7 @@ const hincrby = {
   complexity: 'O(log(N))',
   arity: 4,
   ...FAST_WRITE,
-  keys: CHANGE_KEY,
+  keys: READ_UPDATE_KEY,
   validate: (args: Args) => void integerArgument(args[3]!),
   write(txn, args) {
     const hash = editHash(txn, args[1]!);
@@ -239,7 +256,7 @@ const hincrby = {
     putKeepingExpiry(hash, args[2]!, Buffer.from(String(sum)));
     return integer(sum);
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 const hincrbyfloat = {
   name: 'hincrbyfloat',
@@ -250,7 +267,7 @@ const hincrbyfloat = {
   complexity: 'O(log(N))',
   arity: 4,
   ...FAST_WRITE,
-  keys: CHANGE_KEY,
+  keys: READ_UPDATE_KEY,
   validate: (args: Args) => void finiteArgument(args[3]!),
   write(txn, args) {
     const hash = editHash(txn, args[1]!);
@@ -258,7 +275,7 @@ const hincrbyfloat = {
     putKeepingExpiry(hash, args[2]!, sum);
     return bulk(sum);
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 function finiteArgument(bytes: Buffer) {
   const value = floatArgument(bytes);
@@ -274,10 +291,11 @@ const hrandfield = {
   level: 1,
   complexity: 'O(M*log(N)) with M being the number of fields returned.',
   arity: -2,
-  ...READ,
-  validate: (args: Args) => void pickOptions(args, 'withvalues'),
-  read: (view, args, ctx) => picksReply(pickOptions(args, 'withvalues'), hashAt(view, args[1]!), bulk, ctx),
-} as const satisfies ReadRow;
+  ...READ_SPEC,
+  validate: (args: Args) => void parseRandomPickOptions(args, 'withvalues'),
+  read: (view, args, ctx) =>
+    randomPickReply(parseRandomPickOptions(args, 'withvalues'), openHash(view, args[1]!), bulk, ctx),
+} as const satisfies ReadCommand;
 
 const hscan = {
   name: 'hscan',
@@ -287,29 +305,31 @@ const hscan = {
   complexity:
     'O(1) for every call. O(N) for a complete iteration, including enough command calls for the cursor to return back to 0.',
   arity: -3,
-  ...READ,
-  validate: (args: Args) => void scanCursor(args[2]!),
+  ...READ_SPEC,
+  validate: (args: Args) => void parseScanCursor(args[2]!),
   read(view, args, ctx) {
-    const hash = hashAt(view, args[1]!);
-    if (hash === undefined) return WALKED_NOTHING;
-    const rest = followsRedis74(ctx) ? withoutNoValues(args) : args;
-    const withValues = rest.length === args.length;
-    return walk(rest, hash, ({ key, value }) => (withValues ? [bulk(key), bulk(value)] : [bulk(key)]));
+    const hash = openHash(view, args[1]!);
+    if (hash === undefined) return EMPTY_SCAN_REPLY;
+    const scanArgs = usesRedis74Behavior(ctx) ? stripNoValuesOption(args) : args;
+    const withValues = scanArgs.length === args.length;
+    return scanCollection(scanArgs, hash, ({ key, value }) =>
+      withValues ? [bulk(key), bulk(value)] : [bulk(key)],
+    );
   },
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 /** Removes the option NOVALUES. All other options of HSCAN take a value, which may be that word. */
-function withoutNoValues(args: Args): Args {
-  const rest = args.slice(0, 3);
+function stripNoValuesOption(args: Args): Args {
+  const scanArgs = args.slice(0, 3);
   for (let at = 3; at < args.length; at++) {
-    if (isWord(args[at]!, 'novalues')) continue;
-    rest.push(args[at]!);
-    if (++at < args.length) rest.push(args[at]!);
+    if (isKeyword(args[at]!, 'novalues')) continue;
+    scanArgs.push(args[at]!);
+    if (++at < args.length) scanArgs.push(args[at]!);
   }
-  return rest;
+  return scanArgs;
 }
 
-export const hashRows = [
+export const hashCommands = [
   hset,
   hmset,
   hsetnx,

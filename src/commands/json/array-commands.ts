@@ -7,28 +7,28 @@
 import { bulk, integer, NULL, type Reply } from '../../resp/reply.js';
 import type { Txn } from '../../slot/model/txn.js';
 import { maxOf } from '../../util/lists.js';
-import { indexArgument, isWord } from '../core/arguments.js';
-import { traits } from '../core/command-flags.js';
-import { type Args, CommandError, type ReadRow, type WriteRow } from '../core/command-spec.js';
+import { indexArgument, isKeyword } from '../core/arguments.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import { type Args, CommandError, type ReadCommand, type WriteCommand } from '../core/command-spec.js';
 import { syntaxError } from '../core/errors.js';
-import { CHANGE_KEY, READ_KEY, TAKE_KEY, UPDATE_KEY } from '../core/key-specs.js';
+import { READ_DELETE_KEY, READ_KEY, READ_UPDATE_KEY, UPDATE_KEY } from '../core/key-specs.js';
 import {
-  changeEach,
-  documentAt,
-  documentToChange,
-  missingPath,
+  editExistingDocument,
+  findDocument,
+  missingPathError,
   NO_KEY,
+  PATH_READ_SPEC,
   pathArgument,
-  READS_PATH,
-  showEach,
+  replyForMatches,
+  updateMatches,
 } from './command-helpers.js';
-import { checkJson, weightOfText } from './document-commands.js';
-import { levelOf } from './edit.js';
-import { DEPTH_MAX, parseArgument, TOO_DEEP } from './parse.js';
+import { checkJson, jsonTextWeight } from './document-commands.js';
+import { nodeDepth } from './edit.js';
+import { DEPTH_MAX, parseJsonArgument, TOO_DEEP } from './parse.js';
 import type { Node } from './path.js';
-import { expanded, type Format, formatArgument } from './read-commands.js';
+import { expandedReply, type Format, formatArgument } from './read-commands.js';
 import { jsonText } from './stringify.js';
-import { copyOf, depthOf, isArray, isSame, type Json, type JsonArray } from './values.js';
+import { deepCopy, isArray, type Json, type JsonArray, jsonEquals, nestingDepth } from './values.js';
 
 const NOT_AN_ARRAY = 'not an array';
 
@@ -40,15 +40,15 @@ const arrappend = {
   group: 'json',
   complexity: 'O(1) for each value, for a path to one array.',
   arity: -4,
-  ...traits('json', ['write', 'denyoom']),
+  ...flagsAndCategories('json', ['write', 'denyoom']),
   keys: UPDATE_KEY,
   validate(args: Args) {
     pathArgument(args, 2);
     args.slice(3).forEach(checkJson);
   },
-  weight: weightOfText,
+  weight: jsonTextWeight,
   write: (txn, args) => insertEach(txn, args, 3, (items) => items.length),
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 const arrinsert = {
   name: 'json.arrinsert',
@@ -58,14 +58,14 @@ const arrinsert = {
   group: 'json',
   complexity: 'O(log(N)) for each value, for a path to one array of N elements.',
   arity: -5,
-  ...traits('json', ['write', 'denyoom']),
+  ...flagsAndCategories('json', ['write', 'denyoom']),
   keys: UPDATE_KEY,
   validate(args: Args) {
     pathArgument(args, 2);
     indexArgument(args[3]!);
     args.slice(4).forEach(checkJson);
   },
-  weight: weightOfText,
+  weight: jsonTextWeight,
   write(txn, args) {
     const index = indexArgument(args[3]!);
     return insertEach(txn, args, 4, ({ length }) => {
@@ -74,16 +74,16 @@ const arrinsert = {
       return at;
     });
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
-function insertEach(txn: Txn, args: Args, first: number, placeIn: (items: JsonArray) => number): Reply {
-  const values = args.slice(first).map(parseArgument);
-  const depth = maxOf(values.map(depthOf));
-  return changeEach(documentToChange(txn, args[1]!), pathArgument(args, 2), NOT_AN_ARRAY, (node) => {
+function insertEach(txn: Txn, args: Args, first: number, insertIndex: (items: JsonArray) => number): Reply {
+  const values = args.slice(first).map(parseJsonArgument);
+  const depth = maxOf(values.map(nestingDepth));
+  return updateMatches(editExistingDocument(txn, args[1]!), pathArgument(args, 2), NOT_AN_ARRAY, (node) => {
     const { value } = node;
     if (!isArray(value)) return undefined;
-    if (levelOf(node) + 1 + depth > DEPTH_MAX) throw new CommandError(TOO_DEEP);
-    value.insert(placeIn(value), values.map(copyOf));
+    if (nodeDepth(node) + 1 + depth > DEPTH_MAX) throw new CommandError(TOO_DEEP);
+    value.insert(insertIndex(value), values.map(deepCopy));
     return integer(value.length);
   });
 }
@@ -96,55 +96,55 @@ const arrindex = {
   group: 'json',
   complexity: 'O(N) where N is the number of elements.',
   arity: -4,
-  ...traits('json', ['readonly']),
+  ...flagsAndCategories('json', ['readonly']),
   keys: READ_KEY,
   validate(args: Args) {
     pathArgument(args, 2);
     checkJson(args[3]!);
     if (args.length > 6) throw syntaxError();
-    for (const bound of args.slice(4)) indexArgument(bound);
+    for (const indexArg of args.slice(4)) indexArgument(indexArg);
   },
   read(view, args) {
     const path = pathArgument(args, 2);
-    const wanted = parseArgument(args[3]!);
+    const target = parseJsonArgument(args[3]!);
     const [start = 0, stop = 0] = args.slice(4).map(indexArgument);
-    const document = documentAt(view, args[1]!);
-    if (document === undefined) throw missingPath(path);
-    return showEach(document, path, 'array', ({ value }) =>
-      isArray(value) ? integer(indexIn(value, wanted, start, stop)) : undefined,
+    const document = findDocument(view, args[1]!);
+    if (document === undefined) throw missingPathError(path);
+    return replyForMatches(document, path, 'array', ({ value }) =>
+      isArray(value) ? integer(findIndex(value, target, start, stop)) : undefined,
     );
   },
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 /** Between `start` and `stop`, which isn't looked at; 0 is the end. */
-function indexIn(items: JsonArray, wanted: Json, start: number, stop: number): number {
+function findIndex(items: JsonArray, target: Json, start: number, stop: number): number {
   const { length } = items;
-  const bound = (index: number): number => Math.min(length, Math.max(0, index < 0 ? index + length : index));
-  const from = bound(start);
-  const to = stop === 0 ? length : bound(stop);
+  const clamp = (index: number): number => Math.min(length, Math.max(0, index < 0 ? index + length : index));
+  const from = clamp(start);
+  const to = stop === 0 ? length : clamp(stop);
   let index = from;
   for (const item of items.slice(from, Math.max(from, to))) {
-    if (isSame(item, wanted)) return index;
+    if (jsonEquals(item, target)) return index;
     index++;
   }
   return -1;
 }
 
 const arrlen = {
-  ...READS_PATH,
+  ...PATH_READ_SPEC,
   name: 'json.arrlen',
   summary: "Returns the length of a path's arrays.",
   complexity: 'O(1) for a path to one value, else O(N) where N is the size of the document.',
   read(view, args) {
     const path = pathArgument(args, 2);
-    const document = documentAt(view, args[1]!);
+    const document = findDocument(view, args[1]!);
     if (document === undefined && !path.isLegacy) throw new CommandError(NO_KEY);
     if (document === undefined) return NULL;
     const lengthOf = ({ value }: Node): Reply | undefined =>
       isArray(value) ? integer(value.length) : undefined;
-    return showEach(document, path, 'array', lengthOf, NOT_AN_ARRAY);
+    return replyForMatches(document, path, 'array', lengthOf, NOT_AN_ARRAY);
   },
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 interface PopOptions {
   /** undefined: not asked for. */
@@ -153,9 +153,9 @@ interface PopOptions {
   readonly pathAt: number;
 }
 
-function popOptions(args: Args): PopOptions {
-  const isGiven = args.length > 3 && isWord(args[2]!, 'format');
-  return isGiven
+function parsePopOptions(args: Args): PopOptions {
+  const hasFormat = args.length > 3 && isKeyword(args[2]!, 'format');
+  return hasFormat
     ? { format: formatArgument(args[3]!, 'strings'), pathAt: 4 }
     : { format: undefined, pathAt: 2 };
 }
@@ -168,32 +168,32 @@ const arrpop = {
   group: 'json',
   complexity: 'O(log(N)) for a path to one array of N elements.',
   arity: -2,
-  ...traits('json', ['write']),
-  keys: TAKE_KEY,
-  validate: (args: Args) => void pathArgument(args, popOptions(args).pathAt),
+  ...flagsAndCategories('json', ['write']),
+  keys: READ_DELETE_KEY,
+  validate: (args: Args) => void pathArgument(args, parsePopOptions(args).pathAt),
   write(txn, args) {
-    const { format, pathAt } = popOptions(args);
+    const { format, pathAt } = parsePopOptions(args);
     const path = pathArgument(args, pathAt);
     if (format !== undefined && path.isLegacy)
       throw new CommandError('ERR FORMAT argument needs a path that begins with $');
     const index = args[pathAt + 1];
-    const document = documentToChange(txn, args[1]!);
+    const document = editExistingDocument(txn, args[1]!);
     // In either protocol: a client that got an error would have lost the element.
-    return changeEach(document, path, NOT_AN_ARRAY, ({ value }) => {
+    return updateMatches(document, path, NOT_AN_ARRAY, ({ value }) => {
       if (!isArray(value)) return undefined;
       if (value.length === 0) return NULL;
-      const at = placeToPop(value, index === undefined ? -1 : indexArgument(index));
+      const at = clampPopIndex(value, index === undefined ? -1 : indexArgument(index));
       const item = value.at(at);
       const reply =
-        format === undefined || format === 'string' ? bulk(jsonText(item)) : expanded(item, format);
+        format === undefined || format === 'string' ? bulk(jsonText(item)) : expandedReply(item, format);
       value.remove([at]);
       return reply;
     });
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 /** Beyond the ends it is the first or the last element. */
-function placeToPop({ length }: JsonArray, index: number): number {
+function clampPopIndex({ length }: JsonArray, index: number): number {
   return Math.min(length - 1, Math.max(0, index < 0 ? index + length : index));
 }
 
@@ -205,8 +205,8 @@ const arrtrim = {
   group: 'json',
   complexity: 'O(N) where N is the number of elements removed.',
   arity: 5,
-  ...traits('json', ['write']),
-  keys: CHANGE_KEY,
+  ...flagsAndCategories('json', ['write']),
+  keys: READ_UPDATE_KEY,
   validate(args: Args) {
     pathArgument(args, 2);
     indexArgument(args[3]!);
@@ -214,21 +214,26 @@ const arrtrim = {
   },
   write(txn, args) {
     const [start, stop] = [indexArgument(args[3]!), indexArgument(args[4]!)];
-    return changeEach(documentToChange(txn, args[1]!), pathArgument(args, 2), NOT_AN_ARRAY, ({ value }) => {
-      if (!isArray(value)) return undefined;
-      trim(value, start, stop);
-      return integer(value.length);
-    });
+    return updateMatches(
+      editExistingDocument(txn, args[1]!),
+      pathArgument(args, 2),
+      NOT_AN_ARRAY,
+      ({ value }) => {
+        if (!isArray(value)) return undefined;
+        trim(value, start, stop);
+        return integer(value.length);
+      },
+    );
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 function trim(items: JsonArray, start: number, stop: number): void {
   const { length } = items;
   const from = Math.max(0, start < 0 ? start + length : start);
   const to = Math.min(length, (stop < 0 ? stop + length : stop) + 1);
-  const going: number[] = [];
-  for (let index = 0; index < length; index++) if (index < from || index >= to) going.push(index);
-  if (going.length > 0) items.remove(going);
+  const toRemove: number[] = [];
+  for (let index = 0; index < length; index++) if (index < from || index >= to) toRemove.push(index);
+  if (toRemove.length > 0) items.remove(toRemove);
 }
 
-export const jsonArrayRows = [arrappend, arrinsert, arrindex, arrlen, arrpop, arrtrim] as const;
+export const jsonArrayCommands = [arrappend, arrinsert, arrindex, arrlen, arrpop, arrtrim] as const;

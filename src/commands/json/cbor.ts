@@ -4,7 +4,7 @@
  * Arrays of numbers that are alike may come as typed arrays (RFC 8746): a tag, and their bytes. They become arrays like others.
  */
 import { MalformedValue } from '../../rdb/input.js';
-import { FLOAT_TYPES, shortest } from './floats.js';
+import { FLOAT_TYPES, shortestDouble } from './floats.js';
 import { DEPTH_MAX } from './parse.js';
 import { type Json, PlainArray, PlainObject } from './values.js';
 
@@ -15,7 +15,7 @@ const BREAK = 0xff;
 type ReadNumber = (bytes: Buffer, at: number) => bigint | number;
 
 /** Typed arrays by tag: how many bytes a number has, and how it is read. Only little-endian ones are written. */
-const TYPED: ReadonlyMap<number, readonly [width: number, read: ReadNumber]> = new Map([
+const TYPED_ARRAYS: ReadonlyMap<number, readonly [width: number, read: ReadNumber]> = new Map([
   [64, [1, (bytes, at) => BigInt(bytes.readUInt8(at))]],
   [69, [2, (bytes, at) => BigInt(bytes.readUInt16LE(at))]],
   [70, [4, (bytes, at) => BigInt(bytes.readUInt32LE(at))]],
@@ -24,11 +24,11 @@ const TYPED: ReadonlyMap<number, readonly [width: number, read: ReadNumber]> = n
   [77, [2, (bytes, at) => BigInt(bytes.readInt16LE(at))]],
   [78, [4, (bytes, at) => BigInt(bytes.readInt32LE(at))]],
   [79, [8, (bytes, at) => bytes.readBigInt64LE(at)]],
-  [84, [2, (bytes, at) => shortest(halfOf(bytes.readUInt16LE(at)), FLOAT_TYPES.fp16)]],
-  [85, [4, (bytes, at) => shortest(bytes.readFloatLE(at), FLOAT_TYPES.fp32)]],
+  [84, [2, (bytes, at) => shortestDouble(decodeFloat16(bytes.readUInt16LE(at)), FLOAT_TYPES.fp16)]],
+  [85, [4, (bytes, at) => shortestDouble(bytes.readFloatLE(at), FLOAT_TYPES.fp32)]],
   [86, [8, (bytes, at) => bytes.readDoubleLE(at)]],
   // The upper half of a float, under a tag that no standard has.
-  [0x10000, [2, (bytes, at) => shortest(floatOfHalf(bytes.readUInt16LE(at)), FLOAT_TYPES.bf16)]],
+  [0x10000, [2, (bytes, at) => shortestDouble(decodeBfloat16(bytes.readUInt16LE(at)), FLOAT_TYPES.bf16)]],
 ]);
 
 export function decodeCbor(bytes: Buffer): Json {
@@ -78,11 +78,11 @@ class CborReader {
       case 22:
         return null;
       case 25:
-        return finite(halfOf(this.take(2).readUInt16BE()));
+        return requireFinite(decodeFloat16(this.take(2).readUInt16BE()));
       case 26:
-        return finite(this.take(4).readFloatBE());
+        return requireFinite(this.take(4).readFloatBE());
       case 27:
-        return finite(this.take(8).readDoubleBE());
+        return requireFinite(this.take(8).readDoubleBE());
       default:
         throw new MalformedValue(`a value of the unknown kind ${info}`);
     }
@@ -94,7 +94,7 @@ class CborReader {
       this.at++;
       return;
     }
-    for (let left = this.length(info); left > 0; left--) yield read();
+    for (let remaining = this.length(info); remaining > 0; remaining--) yield read();
   }
 
   private name(): string {
@@ -108,7 +108,7 @@ class CborReader {
   }
 
   private typedArray(tag: number): Json {
-    const [width, read] = TYPED.get(tag) ?? [];
+    const [width, read] = TYPED_ARRAYS.get(tag) ?? [];
     const first = this.take(1)[0]!;
     if (width === undefined || read === undefined || first >> 5 !== MAJOR.bytes)
       throw new MalformedValue(`a value with the unknown tag ${tag}`);
@@ -117,7 +117,7 @@ class CborReader {
     return new PlainArray(
       Array.from({ length: bytes.length / width }, (_, i) => {
         const value = read(bytes, i * width);
-        return typeof value === 'bigint' ? value : finite(value);
+        return typeof value === 'bigint' ? value : requireFinite(value);
       }),
     );
   }
@@ -144,13 +144,13 @@ class CborReader {
   }
 }
 
-function finite(value: number): number {
+function requireFinite(value: number): number {
   if (!Number.isFinite(value)) throw new MalformedValue('a number that is none in JSON');
   return value;
 }
 
 /** 1 bit sign, 5 bits exponent, 10 bits fraction. */
-function halfOf(bits: number): number {
+function decodeFloat16(bits: number): number {
   const exponent = (bits >> 10) & 31;
   const fraction = (bits & 1023) / 1024;
   const sign = bits >> 15 === 1 ? -1 : 1;
@@ -158,7 +158,7 @@ function halfOf(bits: number): number {
   return sign * (exponent === 0 ? fraction * 2 ** -14 : (1 + fraction) * 2 ** (exponent - 15));
 }
 
-function floatOfHalf(bits: number): number {
+function decodeBfloat16(bits: number): number {
   const bytes = Buffer.alloc(4);
   bytes.writeUInt16BE(bits);
   return bytes.readFloatBE();

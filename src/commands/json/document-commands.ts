@@ -3,34 +3,34 @@
  */
 import { integer, NULL, OK, type Reply } from '../../resp/reply.js';
 import type { Txn } from '../../slot/model/txn.js';
-import { isWord } from '../core/arguments.js';
-import { traits } from '../core/command-flags.js';
-import { type Args, CommandError, type WriteRow } from '../core/command-spec.js';
+import { isKeyword } from '../core/arguments.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import { type Args, CommandError, type WriteCommand } from '../core/command-spec.js';
 import { syntaxError, wrongArity } from '../core/errors.js';
 import { DELETE_KEY, KeySpecs, UPDATE_KEY } from '../core/key-specs.js';
-import { documentToChange, isDocument, pathArgument } from './command-helpers.js';
-import { type JsonDocument, openToChange, putDocument } from './document.js';
-import { type Only, putAt, removeNodes, replaceNode } from './edit.js';
+import { documentExists, editExistingDocument, pathArgument } from './command-helpers.js';
+import { editDocument, type JsonDocument, putDocument } from './document.js';
+import { removeNodes, replaceNode, type SetCondition, setAtPath } from './edit.js';
 import { FLOAT_TYPES, type FloatType, narrowArrays } from './floats.js';
-import { mergeAt } from './merge.js';
-import { parseArgument } from './parse.js';
-import { nodesAt } from './path.js';
-import { isStatic, type Path } from './path-parser.js';
+import { mergeAtPath } from './merge.js';
+import { parseJsonArgument } from './parse.js';
+import { evaluatePath } from './path.js';
+import { isStaticPath, type Path } from './path-parser.js';
 import { isArray, isContainer, isObject, type Json, PlainArray, PlainObject } from './values.js';
 
 const NOT_AT_ROOT = 'ERR new objects must be created at the root';
 /** A longer text is read once only, where it is applied. */
-const CHECKED_BYTES_MAX = 16_384;
+const PREVALIDATE_BYTES_MAX = 16_384;
 /** Bytes of text that take as long as an argument. */
-const ARGUMENT_BYTES = 64;
+const BYTES_PER_ARGUMENT = 64;
 
 export function checkJson(text: Buffer): void {
-  if (text.length <= CHECKED_BYTES_MAX) parseArgument(text);
+  if (text.length <= PREVALIDATE_BYTES_MAX) parseJsonArgument(text);
 }
 
 /** As how many arguments such a command counts. */
-export function weightOfText(args: Args): number {
-  return args.reduce((sum, argument) => sum + Math.ceil(argument.length / ARGUMENT_BYTES), 0);
+export function jsonTextWeight(args: Args): number {
+  return args.reduce((sum, argument) => sum + Math.ceil(argument.length / BYTES_PER_ARGUMENT), 0);
 }
 
 const set = {
@@ -41,48 +41,52 @@ const set = {
   group: 'json',
   complexity: 'O(M+N) where M is the size of the old value and N that of the new one.',
   arity: -4,
-  ...traits('json', ['write', 'denyoom']),
+  ...flagsAndCategories('json', ['write', 'denyoom']),
   keys: UPDATE_KEY,
   validate(args: Args) {
-    setOptions(args);
+    parseSetOptions(args);
     pathArgument(args, 2);
     checkJson(args[3]!);
   },
-  weight: weightOfText,
+  weight: jsonTextWeight,
   write(txn, args) {
     const path = pathArgument(args, 2);
-    const { only, floats } = setOptions(args);
-    const value = parseArgument(args[3]!);
+    const { condition, floats } = parseSetOptions(args);
+    const value = parseJsonArgument(args[3]!);
     if (floats !== undefined) narrowArrays(value, floats);
-    if (!isDocument(txn, args[1]!)) return create(txn, args[1]!, path, value, only === 'xx') ? OK : NULL;
-    const document = openToChange(txn, args[1]!);
-    const isDone = putAt(document, path, value, only);
-    if (!isDone && only !== 'xx') refuseImpossible(document, path);
+    if (!documentExists(txn, args[1]!))
+      return create(txn, args[1]!, path, value, condition === 'xx') ? OK : NULL;
+    const document = editDocument(txn, args[1]!);
+    const isDone = setAtPath(document, path, value, condition);
+    if (!isDone && condition !== 'xx') checkPathCanCreate(document, path);
     document.save();
     return isDone ? OK : NULL;
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
-function setOptions(args: Args): { readonly only: Only; readonly floats: FloatType | undefined } {
-  let only: Only;
+function parseSetOptions(args: Args): {
+  readonly condition: SetCondition;
+  readonly floats: FloatType | undefined;
+} {
+  let condition: SetCondition;
   let floats: FloatType | undefined;
   for (let at = 4; at < args.length; at++) {
-    const word = args[at]!;
-    if (isWord(word, 'format')) {
+    const keyword = args[at]!;
+    if (isKeyword(keyword, 'format')) {
       const format = args[++at];
-      if (format === undefined || !(isWord(format, 'json') || isWord(format, 'string')))
+      if (format === undefined || !(isKeyword(format, 'json') || isKeyword(format, 'string')))
         throw new CommandError('ERR wrong format');
-    } else if (isWord(word, 'fpha')) floats = floatTypeArgument(args[++at]);
-    else if (only === undefined && isWord(word, 'nx')) only = 'nx';
-    else if (only === undefined && isWord(word, 'xx')) only = 'xx';
+    } else if (isKeyword(keyword, 'fpha')) floats = floatTypeArgument(args[++at]);
+    else if (condition === undefined && isKeyword(keyword, 'nx')) condition = 'nx';
+    else if (condition === undefined && isKeyword(keyword, 'xx')) condition = 'xx';
     else throw syntaxError();
   }
-  return { only, floats };
+  return { condition, floats };
 }
 
-function floatTypeArgument(word: Buffer | undefined): FloatType {
-  if (word === undefined) throw new CommandError(wrongArity('json.set'));
-  const type = Object.values(FLOAT_TYPES).find(({ name }) => isWord(word, name));
+function floatTypeArgument(keyword: Buffer | undefined): FloatType {
+  if (keyword === undefined) throw new CommandError(wrongArity('json.set'));
+  const type = Object.values(FLOAT_TYPES).find(({ name }) => isKeyword(keyword, name));
   if (type === undefined) throw new CommandError('ERR invalid FPHA type');
   return type;
 }
@@ -94,9 +98,9 @@ function create(txn: Txn, key: Buffer, path: Path, value: Json, isForbidden: boo
 }
 
 /** A path that found nothing, and could never make anything. */
-function refuseImpossible(document: JsonDocument, path: Path): void {
-  if (nodesAt(document, path).length > 0) return;
-  if (!isStatic(path)) throw new CommandError('ERR wrong static path');
+function checkPathCanCreate(document: JsonDocument, path: Path): void {
+  if (evaluatePath(document, path).length > 0) return;
+  if (!isStaticPath(path)) throw new CommandError('ERR wrong static path');
   if (path.steps.at(-1)?.selectors[0]?.kind === 'index')
     throw new CommandError('ERR array index out of range');
 }
@@ -111,7 +115,7 @@ const mset = {
   group: 'json',
   complexity: 'O(K*(M+N)) where K is the number of keys, M the size of an old value and N that of a new one.',
   arity: -4,
-  ...traits('json', ['write', 'denyoom']),
+  ...flagsAndCategories('json', ['write', 'denyoom']),
   keys: new KeySpecs([
     {
       flags: ['RW', 'update'],
@@ -126,24 +130,24 @@ const mset = {
       checkJson(args[at + 2]!);
     }
   },
-  weight: weightOfText,
+  weight: jsonTextWeight,
   write(txn, args) {
     let isDone = true;
     for (let at = 1; at < args.length; at += MSET_STEP) {
       const key = args[at]!;
       const path = pathArgument(args, at + 1);
-      const value = parseArgument(args[at + 2]!);
-      if (!isDocument(txn, key)) {
+      const value = parseJsonArgument(args[at + 2]!);
+      if (!documentExists(txn, key)) {
         create(txn, key, path, value, false);
         continue;
       }
-      const document = openToChange(txn, key);
-      isDone = putAt(document, path, value, undefined) && isDone;
+      const document = editDocument(txn, key);
+      isDone = setAtPath(document, path, value, undefined) && isDone;
       document.save();
     }
     return isDone ? OK : NULL;
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 const merge = {
   name: 'json.merge',
@@ -153,23 +157,23 @@ const merge = {
   group: 'json',
   complexity: 'O(M+N) where M is the size of the old value and N that of the new one.',
   arity: 4,
-  ...traits('json', ['write', 'denyoom']),
+  ...flagsAndCategories('json', ['write', 'denyoom']),
   keys: UPDATE_KEY,
   validate(args: Args) {
     pathArgument(args, 2);
     checkJson(args[3]!);
   },
-  weight: weightOfText,
+  weight: jsonTextWeight,
   write(txn, args) {
     const path = pathArgument(args, 2);
-    const value = parseArgument(args[3]!);
-    if (!isDocument(txn, args[1]!)) return create(txn, args[1]!, path, value, false) ? OK : NULL;
-    const document = openToChange(txn, args[1]!);
-    const isDone = mergeAt(document, path, value);
+    const value = parseJsonArgument(args[3]!);
+    if (!documentExists(txn, args[1]!)) return create(txn, args[1]!, path, value, false) ? OK : NULL;
+    const document = editDocument(txn, args[1]!);
+    const isDone = mergeAtPath(document, path, value);
     document.save();
     return isDone ? OK : NULL;
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 const del = {
   name: 'json.del',
@@ -179,22 +183,22 @@ const del = {
   group: 'json',
   complexity: 'O(N) where N is the size of what is deleted.',
   arity: -2,
-  ...traits('json', ['write']),
+  ...flagsAndCategories('json', ['write']),
   keys: DELETE_KEY,
   validate: (args: Args) => void pathArgument(args, 2),
   write(txn, args) {
     const key = args[1]!;
-    if (!isDocument(txn, key)) return integer(0);
+    if (!documentExists(txn, key)) return integer(0);
     const path = pathArgument(args, 2);
-    const document = openToChange(txn, key);
-    const nodes = nodesAt(document, path);
+    const document = editDocument(txn, key);
+    const nodes = evaluatePath(document, path);
     if (nodes.some(({ parent }) => parent === undefined)) return deleteKey(txn, key, 1);
     const count = removeNodes(nodes);
     if (count > 0 && isEmpty(document.root)) return deleteKey(txn, key, count);
     document.save();
     return integer(count);
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 function deleteKey(txn: Txn, key: Buffer, count: number): Reply {
   txn.delete(key);
@@ -205,7 +209,7 @@ function isEmpty(value: Json): boolean {
   return isContainer(value) && (value.kind === 'array' ? value.length : value.size) === 0;
 }
 
-const forget = { ...del, name: 'json.forget' } as const satisfies WriteRow;
+const forget = { ...del, name: 'json.forget' } as const satisfies WriteCommand;
 
 const clear = {
   name: 'json.clear',
@@ -215,21 +219,21 @@ const clear = {
   group: 'json',
   complexity: 'O(N) where N is the size of the values.',
   arity: -2,
-  ...traits('json', ['write']),
+  ...flagsAndCategories('json', ['write']),
   keys: UPDATE_KEY,
   validate(args: Args) {
     if (args.length > 3) throw new CommandError(wrongArity('json.clear'));
     pathArgument(args, 2);
   },
   write(txn, args) {
-    const document = documentToChange(txn, args[1]!);
-    const nodes = nodesAt(document, pathArgument(args, 2));
+    const document = editExistingDocument(txn, args[1]!);
+    const nodes = evaluatePath(document, pathArgument(args, 2));
     const cleared = nodes.filter(({ value }) => clearedValue(value) !== undefined);
     for (const node of cleared.toReversed()) replaceNode(document, node, clearedValue(node.value)!);
     document.save();
     return integer(cleared.length);
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 /** undefined: there is nothing to clear. */
 function clearedValue(value: Json): Json | undefined {
@@ -239,4 +243,4 @@ function clearedValue(value: Json): Json | undefined {
   return isNumber && Number(value) !== 0 ? 0n : undefined;
 }
 
-export const documentRows = [set, mset, merge, del, forget, clear] as const;
+export const jsonDocumentCommands = [set, mset, merge, del, forget, clear] as const;

@@ -9,38 +9,45 @@
  */
 
 import type { Change, EditableStream, Ordered, Pair, Stream, Txn, View } from '../../slot/model/txn.js';
-import { packed } from '../../util/bytes.js';
-import { type RankRange, within } from '../collections/collection.js';
+import { toLatin1 } from '../../util/bytes.js';
+import { elementsInRange, type RankRange } from '../collections/collection.js';
 import { CommandError } from '../core/command-spec.js';
-import { isLarge, LargeArray, LargeObject, loadAll, type Move, type Shelf } from './large-containers.js';
+import {
+  type ContainerStore,
+  isLarge,
+  type KeyMove,
+  LargeArray,
+  LargeObject,
+  loadContainers,
+} from './large-containers.js';
 import { FIRST_LABEL, LABEL_GAP } from './order-labels.js';
 import { parseJson } from './parse.js';
 import {
-  decodeDocumentHead,
+  type ContainerRef,
+  type DocumentHeader,
+  decodeContainerId,
+  decodeDocumentHeader,
   decodeMember,
+  decodeReference,
   elementBounds,
   elementKey,
-  encodeDocumentHead,
+  encodeDocumentHeader,
+  encodeLabel,
   encodeMember,
-  type Head,
-  idOf,
-  labelBytes,
+  encodeReference,
   nameKey,
-  type Reference,
-  referenceIn,
-  referenceSlot,
 } from './storage-format.js';
 import { scalarText, stringText } from './stringify.js';
-import { isContainer, type Json, type JsonArray, type JsonObject, type Owner } from './values.js';
+import { type ChangeListener, isContainer, type Json, type JsonArray, type JsonObject } from './values.js';
 
 /** Characters of text that a cell holds. Part of the rules: all replicas must part values alike. */
 const CELL_MAX = 1024;
 export const DOCUMENT_BYTES_MAX = 512 * 1024 * 1024;
 const TOO_LARGE = 'ERR a document may take 512 MB at most';
-const NO_HEAD: Head = { nextId: 1, bytes: 0, slot: Buffer.alloc(0) };
+const EMPTY_HEADER: DocumentHeader = { nextId: 1, bytes: 0, encoded: Buffer.alloc(0) };
 
 /** A value that stands as text, or as a reference, in one place. */
-class Cell implements Owner {
+class Cell implements ChangeListener {
   value: Json;
 
   constructor(
@@ -49,17 +56,17 @@ class Cell implements Owner {
     public key: Buffer | undefined,
     /** The member's name, where the value is in an object. */
     readonly name: string | undefined,
-    slot: Buffer | undefined,
-    shelf: Shelf,
+    encoded: Buffer | undefined,
+    store: ContainerStore,
   ) {
-    const reference = slot && referenceIn(slot);
-    if (slot === undefined) this.value = null;
-    else if (reference === undefined) this.value = parseJson(slot.toString(), this);
+    const reference = encoded && decodeReference(encoded);
+    if (encoded === undefined) this.value = null;
+    else if (reference === undefined) this.value = parseJson(encoded.toString(), this);
     else
       this.value =
         reference.kind === 'array'
-          ? new LargeArray(shelf, reference.id)
-          : new LargeObject(shelf, reference.id);
+          ? new LargeArray(store, reference.id)
+          : new LargeObject(store, reference.id);
   }
 
   changed(): void {
@@ -67,64 +74,64 @@ class Cell implements Owner {
   }
 }
 
-export class JsonDocument implements Shelf {
+export class JsonDocument implements ContainerStore {
   /** Cells of a document that is changed, by their rows' keys: all that find a value must find the same one. */
   private readonly cells = new Map<string, Cell>();
   private readonly dirty = new Set<Cell>();
   private readonly ranges = new Map<number, RankRange>();
-  private opened: Ordered | undefined;
-  private head: Head;
-  private top: Cell;
+  private cachedRows: Ordered | undefined;
+  private head: DocumentHeader;
+  private rootCell: Cell;
 
   constructor(
     private readonly source: Stream,
     private readonly editable?: EditableStream,
   ) {
-    this.head = source.head === undefined ? NO_HEAD : decodeDocumentHead(source.head);
-    this.top = new Cell(this.dirty, undefined, undefined, source.head && this.head.slot, this);
+    this.head = source.head === undefined ? EMPTY_HEADER : decodeDocumentHeader(source.head);
+    this.rootCell = new Cell(this.dirty, undefined, undefined, source.head && this.head.encoded, this);
   }
 
   get root(): Json {
-    return this.top.value;
+    return this.rootCell.value;
   }
 
   /** About the bytes that the document takes. */
   get bytes(): number {
-    return this.head.bytes + this.head.slot.length;
+    return this.head.bytes + this.head.encoded.length;
   }
 
   /** Another document takes its place. */
   replace(value: Json): void {
     this.cells.clear();
     this.dirty.clear();
-    this.head = NO_HEAD;
+    this.head = EMPTY_HEADER;
     const rows: Pair[] = [];
-    const slot = bytesOf(this.stored(value, rows));
+    const encoded = encodeStored(this.toStored(value, rows));
     const bytes = rows.reduce((sum, row) => sum + row.key.length + row.value.length, 0);
-    this.head = { ...this.head, bytes, slot };
-    this.editable!.replace(rows, this.newHead());
-    this.forget();
-    this.top = new Cell(this.dirty, undefined, undefined, slot, this);
+    this.head = { ...this.head, bytes, encoded };
+    this.editable!.replace(rows, this.encodeHeader());
+    this.invalidateCaches();
+    this.rootCell = new Cell(this.dirty, undefined, undefined, encoded, this);
   }
 
   /** Writes what has been changed. A value that was set to what it was counts as changed, too. */
   save(): void {
     if (this.dirty.size > 0) this.editable!.touch();
     const changes: Change[] = [];
-    let { slot } = this.head;
+    let { encoded } = this.head;
     for (const cell of this.dirty) {
-      const stored = bytesOf(this.stored(cell.value, changes));
-      if (cell.key === undefined) slot = stored;
+      const encodedValue = encodeStored(this.toStored(cell.value, changes));
+      if (cell.key === undefined) encoded = encodedValue;
       else
         changes.push({
           key: cell.key,
-          value: cell.name === undefined ? stored : encodeMember(cell.name, stored),
+          value: cell.name === undefined ? encodedValue : encodeMember(cell.name, encodedValue),
         });
     }
     this.dirty.clear();
     this.write(changes);
-    this.head = { ...this.head, slot };
-    const head = this.newHead();
+    this.head = { ...this.head, encoded };
+    const head = this.encodeHeader();
     if (!head.equals(this.source.head!)) this.editable!.write([], head);
   }
 
@@ -132,160 +139,164 @@ export class JsonDocument implements Shelf {
   load(values: readonly Json[]): void {
     if (this.source.isLoaded) return;
     const { rows } = this;
-    if (values.includes(this.root)) rows.from(0, 'up', rows.count);
-    else loadAll(rows, values.filter(isLarge), referenceInRow);
+    if (values.includes(this.root)) rows.iterateFrom(0, 'up', rows.count);
+    else loadContainers(rows, values.filter(isLarge), referenceInRow);
   }
 
   // --- for large arrays and objects ------------------------------------------------------------------------
 
   get rows(): Ordered {
-    this.opened ??= this.source.rows;
-    return this.opened;
+    this.cachedRows ??= this.source.rows;
+    return this.cachedRows;
   }
 
-  rangeOf(id: number): RankRange {
+  elementRange(id: number): RankRange {
     let range = this.ranges.get(id);
     if (range === undefined) {
       const [from, to] = elementBounds(id);
-      range = { from: this.rows.below(from), to: this.rows.below(to) };
+      range = { from: this.rows.countBelow(from), to: this.rows.countBelow(to) };
       this.ranges.set(id, range);
     }
     return range;
   }
 
-  valueIn(row: Pair, isMember: boolean): Json {
-    return this.cellOf(row, isMember).value;
+  readElement(row: Pair, isMember: boolean): Json {
+    return this.getCell(row, isMember).value;
   }
 
   put(row: Pair, isMember: boolean, value: Json): void {
-    const cell = this.cellOf(row, isMember);
-    if (isLarge(cell.value)) this.removeBelow(cell.value);
+    const cell = this.getCell(row, isMember);
+    if (isLarge(cell.value)) this.removeContainer(cell.value);
     cell.value = value;
     cell.changed();
   }
 
-  slotOf(value: Json): Buffer {
+  storeValue(value: Json): Buffer {
     const rows: Change[] = [];
-    const stored = this.stored(value, rows);
+    const storedValue = this.toStored(value, rows);
     this.write(rows);
-    return bytesOf(stored);
+    return encodeStored(storedValue);
   }
 
   write(changes: readonly Change[]): void {
     if (changes.length === 0) return;
-    const growth = this.editable!.write(changes);
-    this.head = { ...this.head, bytes: this.head.bytes + growth };
-    this.forget();
+    const addedBytes = this.editable!.write(changes);
+    this.head = { ...this.head, bytes: this.head.bytes + addedBytes };
+    this.invalidateCaches();
   }
 
   removeElements(rows: readonly Pair[], isMember: boolean): void {
     const changes: Change[] = [];
-    const below: Reference[] = [];
+    const children: ContainerRef[] = [];
     for (const row of rows) {
       changes.push({ key: row.key, value: undefined });
       if (isMember)
-        changes.push({ key: nameKey(idOf(row.key), decodeMember(row.value).name), value: undefined });
+        changes.push({
+          key: nameKey(decodeContainerId(row.key), decodeMember(row.value).name),
+          value: undefined,
+        });
       const reference = referenceInRow(row, isMember);
-      if (reference !== undefined) below.push(reference);
-      this.drop(row.key);
+      if (reference !== undefined) children.push(reference);
+      this.dropCell(row.key);
     }
-    for (const reference of below) this.removeBelow(reference);
+    for (const reference of children) this.removeContainer(reference);
     this.write(changes);
   }
 
-  textBehind(reference: Reference): string | undefined {
-    return this.editable === undefined ? this.text(reference) : undefined;
+  containerText(reference: ContainerRef): string | undefined {
+    return this.editable === undefined ? this.buildText(reference) : undefined;
   }
 
-  rekey(moves: readonly Move[]): void {
-    const moving = moves.map(({ from }) => this.cells.get(packed(from)));
-    for (const { from } of moves) this.cells.delete(packed(from));
+  rekey(moves: readonly KeyMove[]): void {
+    const movedCells = moves.map(({ from }) => this.cells.get(toLatin1(from)));
+    for (const { from } of moves) this.cells.delete(toLatin1(from));
     moves.forEach(({ to }, i) => {
-      const cell = moving[i];
+      const cell = movedCells[i];
       if (cell === undefined) return;
       cell.key = to;
-      this.cells.set(packed(to), cell);
+      this.cells.set(toLatin1(to), cell);
     });
   }
 
   // --- inside ----------------------------------------------------------------------------------------------
 
-  private cellOf({ key, value }: Pair, isMember: boolean): Cell {
-    const known = this.cells.get(packed(key));
-    if (known !== undefined) return known;
-    const { name, slot } = isMember ? decodeMember(value) : { name: undefined, slot: value };
-    const cell = new Cell(this.dirty, key, name, slot, this);
-    if (this.editable !== undefined) this.cells.set(packed(key), cell);
+  private getCell({ key, value }: Pair, isMember: boolean): Cell {
+    const cached = this.cells.get(toLatin1(key));
+    if (cached !== undefined) return cached;
+    const { name, slot: encoded } = isMember ? decodeMember(value) : { name: undefined, slot: value };
+    const cell = new Cell(this.dirty, key, name, encoded, this);
+    if (this.editable !== undefined) this.cells.set(toLatin1(key), cell);
     return cell;
   }
 
-  private text({ kind, id }: Reference): string {
-    const parts: string[] = [];
-    for (const { value } of within(this.rows, this.rangeOf(id))) {
-      const { name, slot } = kind === 'object' ? decodeMember(value) : { name: undefined, slot: value };
-      const reference = referenceIn(slot);
-      const text = reference === undefined ? slot.toString() : this.text(reference);
-      parts.push(name === undefined ? text : `${stringText(name)}:${text}`);
+  private buildText({ kind, id }: ContainerRef): string {
+    const texts: string[] = [];
+    for (const { value } of elementsInRange(this.rows, this.elementRange(id))) {
+      const { name, slot: encoded } =
+        kind === 'object' ? decodeMember(value) : { name: undefined, slot: value };
+      const reference = decodeReference(encoded);
+      const buildText = reference === undefined ? encoded.toString() : this.buildText(reference);
+      texts.push(name === undefined ? buildText : `${stringText(name)}:${buildText}`);
     }
-    return kind === 'object' ? `{${parts.join(',')}}` : `[${parts.join(',')}]`;
+    return kind === 'object' ? `{${texts.join(',')}}` : `[${texts.join(',')}]`;
   }
 
-  private drop(key: Buffer): void {
-    const cell = this.cells.get(packed(key));
+  private dropCell(key: Buffer): void {
+    const cell = this.cells.get(toLatin1(key));
     if (cell === undefined) return;
-    this.cells.delete(packed(key));
+    this.cells.delete(toLatin1(key));
     this.dirty.delete(cell);
   }
 
-  private removeBelow({ kind, id }: Reference): void {
-    this.removeElements([...within(this.rows, this.rangeOf(id))], kind === 'object');
+  private removeContainer({ kind, id }: ContainerRef): void {
+    this.removeElements([...elementsInRange(this.rows, this.elementRange(id))], kind === 'object');
   }
 
   /** What is known of ranks and rows holds until the next change. */
-  private forget(): void {
-    this.opened = undefined;
+  private invalidateCaches(): void {
+    this.cachedRows = undefined;
     this.ranges.clear();
   }
 
-  private newHead(): Buffer {
+  private encodeHeader(): Buffer {
     if (this.bytes > DOCUMENT_BYTES_MAX) throw new CommandError(TOO_LARGE);
-    return encodeDocumentHead(this.head);
+    return encodeDocumentHeader(this.head);
   }
 
   /** The value as it stands in a slot; rows that it needs are added to `rows`. */
-  private stored(value: Json, rows: Change[]): Stored {
+  private toStored(value: Json, rows: Change[]): StoredValue {
     if (!isContainer(value)) return scalarText(value);
     if (isLarge(value)) return value;
-    return value.kind === 'array' ? this.storedArray(value, rows) : this.storedObject(value, rows);
+    return value.kind === 'array' ? this.storeArray(value, rows) : this.storeObject(value, rows);
   }
 
-  private storedArray(array: JsonArray, rows: Change[]): Stored {
-    const elements = Array.from(array.slice(0, array.length), (item) => this.stored(item, rows));
-    if (fitCell(elements)) return `[${elements.join(',')}]`;
+  private storeArray(array: JsonArray, rows: Change[]): StoredValue {
+    const elements = Array.from(array.slice(0, array.length), (item) => this.toStored(item, rows));
+    if (fitInCell(elements)) return `[${elements.join(',')}]`;
     const id = this.newId();
     elements.forEach((element, i) => {
-      rows.push({ key: elementKey(id, FIRST_LABEL + i * LABEL_GAP), value: bytesOf(element) });
+      rows.push({ key: elementKey(id, FIRST_LABEL + i * LABEL_GAP), value: encodeStored(element) });
     });
     return { kind: 'array', id };
   }
 
-  private storedObject(object: JsonObject, rows: Change[]): Stored {
+  private storeObject(object: JsonObject, rows: Change[]): StoredValue {
     const names: string[] = [];
-    const elements: Stored[] = [];
+    const elements: StoredValue[] = [];
     for (const [name, member] of object.members()) {
       names.push(name);
-      elements.push(this.stored(member, rows));
+      elements.push(this.toStored(member, rows));
     }
     const quoted = names.map(stringText);
-    if (fitCell(elements) && fitCell(quoted)) {
-      const text = `{${elements.map((element, i) => `${quoted[i]}:${element}`).join(',')}}`;
-      if (text.length <= CELL_MAX) return text;
+    if (fitInCell(elements) && fitInCell(quoted)) {
+      const buildText = `{${elements.map((element, i) => `${quoted[i]}:${element}`).join(',')}}`;
+      if (buildText.length <= CELL_MAX) return buildText;
     }
     const id = this.newId();
     elements.forEach((element, i) => {
       const label = FIRST_LABEL + i;
-      rows.push({ key: nameKey(id, names[i]!), value: labelBytes(label) });
-      rows.push({ key: elementKey(id, label), value: encodeMember(names[i]!, bytesOf(element)) });
+      rows.push({ key: nameKey(id, names[i]!), value: encodeLabel(label) });
+      rows.push({ key: elementKey(id, label), value: encodeMember(names[i]!, encodeStored(element)) });
     });
     return { kind: 'object', id };
   }
@@ -298,13 +309,13 @@ export class JsonDocument implements Shelf {
 }
 
 /** Text, or a value with rows. */
-type Stored = string | Reference;
+type StoredValue = string | ContainerRef;
 
-function bytesOf(stored: Stored): Buffer {
-  return typeof stored === 'string' ? Buffer.from(stored) : referenceSlot(stored);
+function encodeStored(stored: StoredValue): Buffer {
+  return typeof stored === 'string' ? Buffer.from(stored) : encodeReference(stored);
 }
 
-function fitCell(elements: readonly Stored[]): elements is readonly string[] {
+function fitInCell(elements: readonly StoredValue[]): elements is readonly string[] {
   let length = elements.length + 1;
   for (const element of elements) {
     if (typeof element !== 'string') return false;
@@ -314,8 +325,8 @@ function fitCell(elements: readonly Stored[]): elements is readonly string[] {
   return true;
 }
 
-function referenceInRow({ value }: Pair, isMember: boolean): Reference | undefined {
-  return referenceIn(isMember ? decodeMember(value).slot : value);
+function referenceInRow({ value }: Pair, isMember: boolean): ContainerRef | undefined {
+  return decodeReference(isMember ? decodeMember(value).slot : value);
 }
 
 /** The key holds a document. */
@@ -324,12 +335,12 @@ export function openDocument(view: View, key: Buffer): JsonDocument {
 }
 
 /** The key holds a document. */
-export function openToChange(txn: Txn, key: Buffer): JsonDocument {
+export function editDocument(txn: Txn, key: Buffer): JsonDocument {
   const rows = txn.editStream(key, 'ReJSON-RL');
   return new JsonDocument(rows, rows);
 }
 
 /** Makes the key, or puts another document in its place; an expiry stays. The key holds nothing else. */
 export function putDocument(txn: Txn, key: Buffer, value: Json): void {
-  openToChange(txn, key).replace(value);
+  editDocument(txn, key).replace(value);
 }

@@ -4,46 +4,48 @@
  * Integers stay integers as long as they fit 64 bits; a quotient is always a double. Arithmetic with what is no number, or a division by zero,
  * gives nothing.
  */
-import { call, type Load, type Result, Several } from './functions.js';
-import type { Expression, Query, Sign } from './path-parser.js';
+import { callFunction, type EvalResult, type Load, MultiValue } from './functions.js';
+import type { ArithmeticOperator, Expression, PathQuery } from './path-parser.js';
 import { isInt64, isNumeric, type Json } from './values.js';
 
 /** The document, as seen from the element that a filter looks at. */
-export interface Scope {
-  readonly find: (query: Query) => readonly Json[];
+export interface EvalScope {
+  readonly find: (query: PathQuery) => readonly Json[];
   readonly load: Load;
 }
 
-export function evaluate(expression: Expression, scope: Scope): Result {
+export function evaluate(expression: Expression, scope: EvalScope): EvalResult {
   switch (expression.kind) {
     case 'value':
       return expression.value;
     case 'query': {
       const values = scope.find(expression);
-      return values.length > 1 ? new Several(values, false) : values[0];
+      return values.length > 1 ? new MultiValue(values, false) : values[0];
     }
     case 'signed':
-      return computed(evaluate(expression.operand, scope), '*', expression.isNegative ? -1n : 1n);
+      return applyOperator(evaluate(expression.operand, scope), '*', expression.isNegative ? -1n : 1n);
     case 'arithmetic':
       return expression.rest.reduce(
-        (left, [sign, right]) => computed(left, sign, evaluate(right, scope)),
+        (left, [operator, right]) => applyOperator(left, operator, evaluate(right, scope)),
         evaluate(expression.first, scope),
       );
     case 'call': {
-      const args = expression.args.map((one) => evaluate(one, scope));
-      return call(expression.name, args, scope.load);
+      const args = expression.args.map((arg) => evaluate(arg, scope));
+      return callFunction(expression.name, args, scope.load);
     }
   }
 }
 
-const WHOLE: Readonly<Record<Exclude<Sign, '/'>, (left: bigint, right: bigint) => bigint>> = {
+const INTEGER_OPS: Readonly<
+  Record<Exclude<ArithmeticOperator, '/'>, (left: bigint, right: bigint) => bigint>
+> = {
   '+': (left, right) => left + right,
   '-': (left, right) => left - right,
   '*': (left, right) => left * right,
   '%': (left, right) => left % right,
 };
 
-const FRACTIONAL: Readonly<Record<Sign, (left: number, right: number) => number>> = {
+const FLOAT_OPS: Readonly<Record<ArithmeticOperator, (left: number, right: number) => number>> = {
   '+': (left, right) => left + right,
   '-': (left, right) => left - right,
   '*': (left, right) => left * right,
@@ -51,9 +53,10 @@ const FRACTIONAL: Readonly<Record<Sign, (left: number, right: number) => number>
   '%': (left, right) => left % right,
 };
 
-function computed(left: Result, sign: Sign, right: Result): Result {
+function applyOperator(left: EvalResult, operator: ArithmeticOperator, right: EvalResult): EvalResult {
   if (!isNumeric(left) || !isNumeric(right)) return undefined;
-  if ((sign === '/' || sign === '%') && Number(right) === 0) return undefined;
-  const whole = sign !== '/' && isInt64(left) && isInt64(right) ? WHOLE[sign](left, right) : undefined;
-  return whole !== undefined && isInt64(whole) ? whole : FRACTIONAL[sign](Number(left), Number(right));
+  if ((operator === '/' || operator === '%') && Number(right) === 0) return undefined;
+  const exact =
+    operator !== '/' && isInt64(left) && isInt64(right) ? INTEGER_OPS[operator](left, right) : undefined;
+  return exact !== undefined && isInt64(exact) ? exact : FLOAT_OPS[operator](Number(left), Number(right));
 }

@@ -34,27 +34,27 @@ export function narrowArrays(value: Json, type: FloatType): void {
     return;
   }
   for (const [index, child] of children.entries()) {
-    const narrow = rounded(child, type);
+    const narrow = roundToType(child, type);
     if (Math.abs(narrow) >= 2 ** (type.exponentMax + 1))
       throw new CommandError(`ERR value out of range for ${type.name.toUpperCase()}`);
-    value.set(index, shortest(narrow, type));
+    value.set(index, shortestDouble(narrow, type));
   }
 }
 
 /** The double with the fewest digits that is this number in its type: 0.1 stays 0.1. */
-export function shortest(narrow: number, type: FloatType): number {
+export function shortestDouble(narrow: number, type: FloatType): number {
   if (narrow === 0 || !Number.isFinite(narrow)) return narrow;
   for (let digits = 1; digits <= DIGITS_MAX; digits++) {
-    const short = Number(narrow.toPrecision(digits));
-    if (rounded(short, type) === narrow) return short;
+    const candidate = Number(narrow.toPrecision(digits));
+    if (roundToType(candidate, type) === narrow) return candidate;
   }
   return narrow;
 }
 
 /** To the nearest number with the type's bits, and from the middle to the even one. */
-function rounded(value: number, { bits, exponentMax }: FloatType): number {
-  const unit = 2 ** (Math.max(binaryExponent(value), 1 - exponentMax) - bits + 1);
-  const units = value / unit;
-  const nearest = Math.round(units);
-  return (nearest - units === 0.5 && nearest % 2 !== 0 ? nearest - 1 : nearest) * unit;
+function roundToType(value: number, { bits, exponentMax }: FloatType): number {
+  const ulp = 2 ** (Math.max(binaryExponent(value), 1 - exponentMax) - bits + 1);
+  const ulps = value / ulp;
+  const nearest = Math.round(ulps);
+  return (nearest - ulps === 0.5 && nearest % 2 !== 0 ? nearest - 1 : nearest) * ulp;
 }

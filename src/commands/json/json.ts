@@ -1,13 +1,13 @@
 /** The commands on JSON documents. */
-import type { CommandRow } from '../core/command-spec.js';
-import { jsonArrayRows } from './array-commands.js';
-import { documentRows } from './document-commands.js';
-import { jsonReadRows } from './read-commands.js';
-import { jsonScalarRows } from './scalar-commands.js';
+import type { CommandSpec } from '../core/command-spec.js';
+import { jsonArrayCommands } from './array-commands.js';
+import { jsonDocumentCommands } from './document-commands.js';
+import { jsonReadCommands } from './read-commands.js';
+import { jsonScalarCommands } from './scalar-commands.js';
 
-export const jsonRows: readonly CommandRow[] = [
-  ...documentRows,
-  ...jsonReadRows,
-  ...jsonArrayRows,
-  ...jsonScalarRows,
+export const jsonCommands: readonly CommandSpec[] = [
+  ...jsonDocumentCommands,
+  ...jsonReadCommands,
+  ...jsonArrayCommands,
+  ...jsonScalarCommands,
 ];

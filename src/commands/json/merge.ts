@@ -4,23 +4,23 @@
  */
 
 import type { JsonDocument } from './document.js';
-import { levelOf, putAt, removeNodes, replaceNode } from './edit.js';
+import { nodeDepth, removeNodes, replaceNode, setAtPath } from './edit.js';
 import { DEPTH_MAX } from './parse.js';
-import { type Node, nodesAt } from './path.js';
+import { evaluatePath, type Node } from './path.js';
 import type { Path } from './path-parser.js';
-import { copyOf, depthOf, isObject, type Json, type JsonObject, PlainObject } from './values.js';
+import { deepCopy, isObject, type Json, type JsonObject, nestingDepth, PlainObject } from './values.js';
 
 /** False where there was no place, or the result would be too deep. */
-export function mergeAt(document: JsonDocument, path: Path, patch: Json): boolean {
-  const nodes = nodesAt(document, path);
+export function mergeAtPath(document: JsonDocument, path: Path, patch: Json): boolean {
+  const nodes = evaluatePath(document, path);
   if (nodes.length === 0)
-    return patch === null ? false : putAt(document, path, withoutNulls(patch), undefined);
+    return patch === null ? false : setAtPath(document, path, withoutNulls(patch), undefined);
   if (patch === null && nodes[0]!.parent !== undefined) return removeNodes(nodes) > 0;
-  const depth = depthOf(patch);
-  const fits = nodes.filter((node) => levelOf(node) + depth <= DEPTH_MAX);
+  const depth = nestingDepth(patch);
+  const withinDepth = nodes.filter((node) => nodeDepth(node) + depth <= DEPTH_MAX);
   // What lies deeper comes first: what is above may replace it.
-  for (const node of fits.toReversed()) mergeNode(document, node, patch);
-  return fits.length === nodes.length;
+  for (const node of withinDepth.toReversed()) mergeNode(document, node, patch);
+  return withinDepth.length === nodes.length;
 }
 
 function mergeNode(document: JsonDocument, node: Node, patch: Json): void {
@@ -42,7 +42,7 @@ function mergeObject(target: JsonObject, patch: JsonObject): void {
 
 /** As if merged into an empty object; a copy. Nulls in arrays are values like others. */
 function withoutNulls(patch: Json): Json {
-  if (!isObject(patch)) return copyOf(patch);
+  if (!isObject(patch)) return deepCopy(patch);
   const result = new PlainObject(new Map());
   mergeObject(result, patch);
   return result;

@@ -11,41 +11,41 @@ export const FIRST_LABEL = 2 ** 46;
 export const LABEL_GAP = 2 ** 16;
 const LABEL_BITS = 48;
 export const LABELS_END = 2 ** LABEL_BITS;
-/** A window of 2^n labels is crowded from `CROWDED`^n / `ROOM` elements on: so what is labelled anew has room for several insertions. */
-const CROWDED = 5 / 3;
-const ROOM = 32;
+/** A window of 2^n labels is crowded from `DENSITY_BASE`^n / `HEADROOM` elements on: so what is labelled anew has room for several insertions. */
+const DENSITY_BASE = 5 / 3;
+const HEADROOM = 32;
 /** The least that is left between elements that are put close to each other, while there is room. */
-const CLOSE = 16;
+const CLOSE_GAP_MIN = 16;
 
 /** Labels around a place: of the two elements before it, and of the two behind. Undefined where there is none. */
-export interface Neighbours {
+export interface NeighborLabels {
   readonly beforeLeft: number | undefined;
   readonly left: number | undefined;
   readonly right: number | undefined;
-  readonly behindRight: number | undefined;
+  readonly afterRight: number | undefined;
 }
 
 /** For `count` elements at a place; undefined: there is no room. */
-export function labelsBetween(around: Neighbours, count: number): readonly number[] | undefined {
-  const { left, right } = around;
+export function labelsBetween(neighbors: NeighborLabels, count: number): readonly number[] | undefined {
+  const { left, right } = neighbors;
   const appended = (left ?? FIRST_LABEL - LABEL_GAP) + LABEL_GAP * count;
   if (right === undefined && appended < LABELS_END)
-    return spaced(appended - LABEL_GAP * count, LABEL_GAP, count);
+    return evenlySpaced(appended - LABEL_GAP * count, LABEL_GAP, count);
   const before = (right ?? 0) - LABEL_GAP * (count + 1);
-  if (left === undefined && before >= 0) return spaced(before, LABEL_GAP, count);
+  if (left === undefined && before >= 0) return evenlySpaced(before, LABEL_GAP, count);
   const [from, to] = [left ?? -1, right ?? LABELS_END];
   const step = Math.floor((to - from) / (count + 1));
   if (step < 1) return undefined;
   // The smaller gap is where the last elements were put.
-  const gapBefore = from - (around.beforeLeft ?? Number.NEGATIVE_INFINITY);
-  const gapBehind = (around.behindRight ?? Number.POSITIVE_INFINITY) - to;
-  if (gapBefore === gapBehind) return spaced(from, step, count);
-  const closeStep = Math.min(step, Math.max(CLOSE, Math.floor(Math.min(gapBefore, gapBehind) / 8)));
-  return spaced(gapBefore < gapBehind ? from : to - closeStep * (count + 1), closeStep, count);
+  const gapBefore = from - (neighbors.beforeLeft ?? Number.NEGATIVE_INFINITY);
+  const gapAfter = (neighbors.afterRight ?? Number.POSITIVE_INFINITY) - to;
+  if (gapBefore === gapAfter) return evenlySpaced(from, step, count);
+  const closeStep = Math.min(step, Math.max(CLOSE_GAP_MIN, Math.floor(Math.min(gapBefore, gapAfter) / 8)));
+  return evenlySpaced(gapBefore < gapAfter ? from : to - closeStep * (count + 1), closeStep, count);
 }
 
 /** `count` labels behind `from`. */
-function spaced(from: number, step: number, count: number): readonly number[] {
+function evenlySpaced(from: number, step: number, count: number): readonly number[] {
   return Array.from({ length: count }, (_, i) => from + step * (i + 1));
 }
 
@@ -55,18 +55,18 @@ export interface Window {
 }
 
 /** Around `label`, with room for `count` more. `countIn`: the elements that lie in a window. */
-export function windowAround(label: number, count: number, countIn: (window: Window) => number): Window {
-  let most = 1 / ROOM;
+export function findRelabelWindow(label: number, count: number, countIn: (window: Window) => number): Window {
+  let capacity = 1 / HEADROOM;
   for (let bits = 1; bits <= LABEL_BITS; bits++) {
-    most *= CROWDED;
+    capacity *= DENSITY_BASE;
     const from = Math.floor(label / 2 ** bits) * 2 ** bits;
     const window = { from, to: from + 2 ** bits };
-    if (countIn(window) + count <= most) return window;
+    if (countIn(window) + count <= capacity) return window;
   }
   throw new Error('an array with more elements than labels');
 }
 
 /** For all that lie in the window. */
-export function labelsIn({ from, to }: Window, count: number): readonly number[] {
-  return spaced(from - 1, Math.floor((to - from) / count), count);
+export function spreadLabels({ from, to }: Window, count: number): readonly number[] {
+  return evenlySpaced(from - 1, Math.floor((to - from) / count), count);
 }

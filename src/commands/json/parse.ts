@@ -5,7 +5,7 @@
  * two members with one name the last counts.
  */
 import { CommandError } from '../core/command-spec.js';
-import { type Json, type Owner, PlainArray, PlainObject } from './values.js';
+import { type ChangeListener, type Json, PlainArray, PlainObject } from './values.js';
 
 /** Arrays and objects that may lie in each other, counted over the whole document. */
 export const DEPTH_MAX = 127;
@@ -14,13 +14,13 @@ export const TOO_DEEP = `ERR recursion limit exceeded: a document has at most ${
 const NUMBER = /-?(?:0|[1-9]\d*)(\.\d+)?([eE][+-]?\d+)?/y;
 /** Characters that end the plain part of a string. */
 // biome-ignore lint/suspicious/noControlCharactersInRegex: JSON forbids them in strings.
-const PLAIN = /[^"\\\u0000-\u001f]*/y;
+const UNESCAPED = /[^"\\\u0000-\u001f]*/y;
 /** Integers with fewer digits are exact as numbers. */
 const EXACT_DIGITS = 15;
 const UINT64_MAX = 2n ** 64n - 1n;
 const INT64_MIN = -(2n ** 63n);
 
-const ESCAPED: Readonly<Record<string, string>> = {
+const ESCAPES: Readonly<Record<string, string>> = {
   '"': '"',
   '\\': '\\',
   '/': '/',
@@ -32,11 +32,11 @@ const ESCAPED: Readonly<Record<string, string>> = {
 };
 
 /** What a client sent, or a CommandError. */
-export function parseArgument(bytes: Buffer): Json {
-  return parseJson(textOf(bytes));
+export function parseJsonArgument(bytes: Buffer): Json {
+  return parseJson(decodeUtf8(bytes));
 }
 
-export function textOf(bytes: Buffer): string {
+export function decodeUtf8(bytes: Buffer): string {
   const text = bytes.toString();
   // What is no UTF-8 becomes this character; but it may also have been sent.
   if (text.includes('\ufffd') && !Buffer.from(text).equals(bytes))
@@ -45,7 +45,7 @@ export function textOf(bytes: Buffer): string {
 }
 
 /** `owner`: what the value's arrays and objects are a part of. */
-export function parseJson(text: string, owner?: Owner): Json {
+export function parseJson(text: string, owner?: ChangeListener): Json {
   const parser = new Parser(text, owner);
   const value = parser.value(0);
   parser.end();
@@ -62,17 +62,17 @@ export function parseJsonAt(text: string, at: number): { readonly value: Json; r
 class Parser {
   constructor(
     private readonly text: string,
-    private readonly owner: Owner | undefined,
+    private readonly owner: ChangeListener | undefined,
     public at = 0,
   ) {}
 
   end(): void {
-    this.skipBlanks();
+    this.skipWhitespace();
     if (this.at < this.text.length) this.fail('trailing characters');
   }
 
   value(depth: number): Json {
-    this.skipBlanks();
+    this.skipWhitespace();
     switch (this.text[this.at]) {
       case '{':
         return this.object(depth + 1);
@@ -81,11 +81,11 @@ class Parser {
       case '"':
         return this.string();
       case 't':
-        return this.word('true', true);
+        return this.literal('true', true);
       case 'f':
-        return this.word('false', false);
+        return this.literal('false', false);
       case 'n':
-        return this.word('null', null);
+        return this.literal('null', null);
       default:
         return this.number();
     }
@@ -95,15 +95,15 @@ class Parser {
     if (depth > DEPTH_MAX) throw new CommandError(TOO_DEEP);
     const map = new Map<string, Json>();
     this.at++;
-    if (this.isNext('}')) return new PlainObject(map, this.owner);
+    if (this.consume('}')) return new PlainObject(map, this.owner);
     do {
-      this.skipBlanks();
+      this.skipWhitespace();
       if (this.text[this.at] !== '"') this.fail('expected a name in quotes');
       const name = this.string();
-      if (!this.isNext(':')) this.fail('expected `:`');
+      if (!this.consume(':')) this.fail('expected `:`');
       map.set(name, this.value(depth));
-    } while (this.isNext(','));
-    if (!this.isNext('}')) this.fail('expected `,` or `}`');
+    } while (this.consume(','));
+    if (!this.consume('}')) this.fail('expected `,` or `}`');
     return new PlainObject(map, this.owner);
   }
 
@@ -111,82 +111,82 @@ class Parser {
     if (depth > DEPTH_MAX) throw new CommandError(TOO_DEEP);
     const items: Json[] = [];
     this.at++;
-    if (this.isNext(']')) return new PlainArray(items, this.owner);
+    if (this.consume(']')) return new PlainArray(items, this.owner);
     do items.push(this.value(depth));
-    while (this.isNext(','));
-    if (!this.isNext(']')) this.fail('expected `,` or `]`');
+    while (this.consume(','));
+    if (!this.consume(']')) this.fail('expected `,` or `]`');
     return new PlainArray(items, this.owner);
   }
 
   private string(): string {
     this.at++;
-    let found = this.plain();
-    while (this.text[this.at] === '\\') found += this.escape() + this.plain();
+    let result = this.unescapedRun();
+    while (this.text[this.at] === '\\') result += this.escape() + this.unescapedRun();
     if (this.text[this.at] !== '"') this.fail('expected the end of a string');
     this.at++;
-    return found;
+    return result;
   }
 
-  private plain(): string {
+  private unescapedRun(): string {
     const from = this.at;
-    PLAIN.lastIndex = from;
-    PLAIN.test(this.text);
-    this.at = PLAIN.lastIndex;
+    UNESCAPED.lastIndex = from;
+    UNESCAPED.test(this.text);
+    this.at = UNESCAPED.lastIndex;
     return this.text.slice(from, this.at);
   }
 
   private escape(): string {
     const letter = this.text[this.at + 1] ?? '';
     if (letter === 'u') return this.unicode();
-    const character = ESCAPED[letter];
+    const character = ESCAPES[letter];
     if (character === undefined) this.fail('unknown escape');
     this.at += 2;
     return character;
   }
 
   private unicode(): string {
-    const unit = this.unit();
-    const isFirstHalf = unit >= 0xd800 && unit < 0xdc00;
-    if (!isFirstHalf && unit >= 0xdc00 && unit < 0xe000) this.fail('half a character');
-    if (!isFirstHalf) return String.fromCharCode(unit);
-    const second = this.text.startsWith('\\u', this.at) ? this.unit() : 0;
+    const first = this.codeUnit();
+    const isHighSurrogate = first >= 0xd800 && first < 0xdc00;
+    if (!isHighSurrogate && first >= 0xdc00 && first < 0xe000) this.fail('half a character');
+    if (!isHighSurrogate) return String.fromCharCode(first);
+    const second = this.text.startsWith('\\u', this.at) ? this.codeUnit() : 0;
     if (second < 0xdc00 || second >= 0xe000) this.fail('half a character');
-    return String.fromCharCode(unit, second);
+    return String.fromCharCode(first, second);
   }
 
-  private unit(): number {
+  private codeUnit(): number {
     const digits = this.text.slice(this.at + 2, this.at + 6);
     if (!/^[\da-fA-F]{4}$/.test(digits)) this.fail('unknown escape');
     this.at += 6;
     return Number.parseInt(digits, 16);
   }
 
-  private word<Value extends Json>(word: string, value: Value): Value {
-    if (!this.text.startsWith(word, this.at)) this.fail('expected a value');
-    this.at += word.length;
+  private literal<Value extends Json>(literalText: string, value: Value): Value {
+    if (!this.text.startsWith(literalText, this.at)) this.fail('expected a value');
+    this.at += literalText.length;
     return value;
   }
 
   private number(): Json {
     NUMBER.lastIndex = this.at;
-    const found = NUMBER.exec(this.text);
-    if (found === null) this.fail('expected a value');
-    const [digits, fraction, exponent] = found;
+    const match = NUMBER.exec(this.text);
+    if (match === null) this.fail('expected a value');
+    const [digits, fraction, exponent] = match;
     this.at += digits.length;
-    const isWhole = fraction === undefined && exponent === undefined && digits !== '-0';
-    const value = (isWhole ? wholeNumber(digits) : undefined) ?? Number(digits);
+    const isInteger = fraction === undefined && exponent === undefined && digits !== '-0';
+    const value = (isInteger ? parseExactInteger(digits) : undefined) ?? Number(digits);
     if (typeof value === 'number' && !Number.isFinite(value)) this.fail('number out of range');
     return value;
   }
 
-  private isNext(character: string): boolean {
-    this.skipBlanks();
+  private consume(character: string): boolean {
+    this.skipWhitespace();
     if (this.text[this.at] !== character) return false;
     this.at++;
     return true;
   }
 
-  private skipBlanks(): void {
+  private skipWhitespace(): void {
     for (;;) {
       const code = this.text.charCodeAt(this.at);
       if (code !== 0x20 && code !== 0x0a && code !== 0x0d && code !== 0x09) return;
@@ -194,14 +194,14 @@ class Parser {
     }
   }
 
-  private fail(what: string): never {
+  private fail(message: string): never {
     const lines = this.text.slice(0, this.at).split('\n');
-    throw new CommandError(`ERR ${what} at line ${lines.length} column ${lines.at(-1)!.length + 1}`);
+    throw new CommandError(`ERR ${message} at line ${lines.length} column ${lines.at(-1)!.length + 1}`);
   }
 }
 
 /** undefined where 64 bits don't hold it. */
-function wholeNumber(digits: string): bigint | undefined {
+function parseExactInteger(digits: string): bigint | undefined {
   if (digits.length <= EXACT_DIGITS) return BigInt(Number(digits));
   const value = BigInt(digits);
   return value > UINT64_MAX || value < INT64_MIN ? undefined : value;

@@ -14,23 +14,23 @@ export interface Path {
   /** As the client wrote it. */
   readonly text: string;
   readonly isLegacy: boolean;
-  readonly steps: readonly Step[];
+  readonly steps: readonly PathStep[];
 }
 
 export interface Projection extends Omit<Path, 'steps'> {
   readonly expression: Expression;
 }
 
-export interface Step {
+export interface PathStep {
   /** `..`: also of everything below. */
-  readonly isDeep: boolean;
+  readonly isRecursive: boolean;
   readonly selectors: readonly Selector[];
 }
 
 export type Selector =
   | { readonly kind: 'name'; readonly name: string }
   | { readonly kind: 'index'; readonly index: number }
-  | { readonly kind: 'slice'; readonly from?: number; readonly to?: number; readonly by: number }
+  | { readonly kind: 'slice'; readonly from?: number; readonly to?: number; readonly stride: number }
   | { readonly kind: 'all' }
   | { readonly kind: 'filter'; readonly condition: Condition };
 
@@ -51,24 +51,24 @@ export type Operator =
   | ('in' | 'nin' | 'subsetof' | 'anyof' | 'noneof' | 'sizeof' | 'size' | 'empty');
 
 export type Expression =
-  | Query
+  | PathQuery
   | { readonly kind: 'value'; readonly value: Json }
   | { readonly kind: 'signed'; readonly isNegative: boolean; readonly operand: Expression }
   | { readonly kind: 'arithmetic'; readonly first: Expression; readonly rest: readonly Operation[] }
   | { readonly kind: 'call'; readonly name: string; readonly args: readonly Expression[] };
 
-export type Sign = '+' | '-' | '*' | '/' | '%';
-type Operation = readonly [sign: Sign, operand: Expression];
+export type ArithmeticOperator = '+' | '-' | '*' | '/' | '%';
+type Operation = readonly [sign: ArithmeticOperator, operand: Expression];
 
 /** From the element that is looked at, or from the document. */
-export interface Query {
+export interface PathQuery {
   readonly kind: 'query';
   readonly isFromRoot: boolean;
-  readonly steps: readonly Step[];
+  readonly steps: readonly PathStep[];
 }
 
 /** How a JSONPath or a projection begins. All else is of the older form, even `$name` and `-$name`. */
-const NEWER_FORM = /^(?:(?:[-+] *)?(?:\$(?:$|[.[~])|\()|[a-z_]\w* *\()/i;
+const JSONPATH_START = /^(?:(?:[-+] *)?(?:\$(?:$|[.[~])|\()|[a-z_]\w* *\()/i;
 /** As in Redis a name may hold signs, so arithmetic needs blanks around them: `@.a+1` is the member `a+1`. */
 const NAME = /[\w`+#%$^/:\u0080-\uffff-]+/y;
 const FUNCTION = /[a-z]\w*(?= *\()/iy;
@@ -82,30 +82,33 @@ const UNARY_SIGN = /\+|-(?!\d)/y;
 /** Filters in filters, parentheses, negations and calls. */
 const NESTING_MAX = 64;
 const INDEX_MAX = 2 ** 48;
-const NO_PLACE = 'ERR computed/projection expressions are only supported by JSON.GET/JSON.MGET/JSON.RESP';
+const PROJECTION_NOT_ALLOWED =
+  'ERR computed/projection expressions are only supported by JSON.GET/JSON.MGET/JSON.RESP';
 
 /** Refuses projections. */
 export function parsePath(text: string): Path {
-  const path = parseProjection(text);
-  if ('expression' in path) throw new CommandError(NO_PLACE);
+  const path = parsePathOrProjection(text);
+  if ('expression' in path) throw new CommandError(PROJECTION_NOT_ALLOWED);
   return path;
 }
 
 /** A path, or an expression that computes values. */
-export function parseProjection(text: string): Path | Projection {
+export function parsePathOrProjection(text: string): Path | Projection {
   if (text === '.') return { text, isLegacy: true, steps: [] };
-  const isLegacy = !NEWER_FORM.test(text);
+  const isLegacy = !JSONPATH_START.test(text);
   const root = text.startsWith('.') || text.startsWith('[') ? '$' : '$.';
-  const expression = new PathParser(isLegacy ? root + text : text).whole();
+  const expression = new PathParser(isLegacy ? root + text : text).parse();
   const isPath = expression.kind === 'query' && expression.isFromRoot;
   return isPath ? { text, isLegacy, steps: expression.steps } : { text, isLegacy, expression };
 }
 
 /** The names and indexes of a path that can mean one value only; undefined for all others. */
-export function isStatic({ steps }: Path): boolean {
+export function isStaticPath({ steps }: Path): boolean {
   return steps.every(
-    ({ isDeep, selectors }) =>
-      !isDeep && selectors.length === 1 && (selectors[0]!.kind === 'name' || selectors[0]!.kind === 'index'),
+    ({ isRecursive, selectors }) =>
+      !isRecursive &&
+      selectors.length === 1 &&
+      (selectors[0]!.kind === 'name' || selectors[0]!.kind === 'index'),
   );
 }
 
@@ -115,56 +118,56 @@ class PathParser {
 
   constructor(private readonly text: string) {}
 
-  whole(): Expression {
-    const expression = this.computable(this.sum());
+  parse(): Expression {
+    const expression = this.requireExpression(this.sum());
     if (this.at < this.text.length) this.fail("'.', '[' or the end");
     return expression;
   }
 
-  private steps(): readonly Step[] {
-    const steps: Step[] = [];
+  private steps(): readonly PathStep[] {
+    const steps: PathStep[] = [];
     for (;;) {
-      if (this.isNext('[')) steps.push({ isDeep: false, selectors: this.bracket() });
-      else if (this.peek(METHOD) === undefined && this.isNext('.')) steps.push(this.dotted());
+      if (this.consume('[')) steps.push({ isRecursive: false, selectors: this.bracket() });
+      else if (this.peek(METHOD) === undefined && this.consume('.')) steps.push(this.dotted());
       else return steps;
     }
   }
 
-  private dotted(): Step {
-    const isDeep = this.isNext('.');
-    if (this.isNext('[')) return { isDeep, selectors: this.bracket() };
-    if (this.isNext('*')) return { isDeep, selectors: [{ kind: 'all' }] };
+  private dotted(): PathStep {
+    const isRecursive = this.consume('.');
+    if (this.consume('[')) return { isRecursive, selectors: this.bracket() };
+    if (this.consume('*')) return { isRecursive, selectors: [{ kind: 'all' }] };
     const name = this.take(NAME);
     if (name === undefined) this.fail("a name, '[' or '*'");
-    return { isDeep, selectors: [{ kind: 'name', name }] };
+    return { isRecursive, selectors: [{ kind: 'name', name }] };
   }
 
   private bracket(): readonly Selector[] {
     const selectors: Selector[] = [];
     do selectors.push(this.selector());
-    while (this.isNextWord(','));
+    while (this.consumeToken(','));
     this.expect(']');
     return selectors;
   }
 
   private selector(): Selector {
-    this.skipBlanks();
-    if (this.isNext('*')) return { kind: 'all' };
-    if (this.isNext('?')) return { kind: 'filter', condition: this.either() };
+    this.skipSpaces();
+    if (this.consume('*')) return { kind: 'all' };
+    if (this.consume('?')) return { kind: 'filter', condition: this.logicalExpression() };
     const quote = this.text[this.at];
     if (quote === '"' || quote === "'") return { kind: 'name', name: this.quoted(quote) };
     const from = this.integer();
-    if (!this.isNextWord(':')) {
+    if (!this.consumeToken(':')) {
       if (from === undefined) this.fail("a name in quotes, a number, ':', '?' or '*'");
       return { kind: 'index', index: from };
     }
     const to = this.integer();
-    const by = this.isNextWord(':') ? this.integer() : undefined;
-    return { kind: 'slice', from, to, by: by ?? 1 } as Selector;
+    const stride = this.consumeToken(':') ? this.integer() : undefined;
+    return { kind: 'slice', from, to, stride: stride ?? 1 } as Selector;
   }
 
   private integer(): number | undefined {
-    const digits = this.takeWord(INTEGER);
+    const digits = this.takeToken(INTEGER);
     return digits === undefined ? undefined : Math.max(-INDEX_MAX, Math.min(INDEX_MAX, Number(digits)));
   }
 
@@ -177,33 +180,38 @@ class PathParser {
     this.at = end + 1;
     const inside = this.text.slice(from, end);
     const asJson =
-      quote === '"' ? inside : inside.replace(/\\'|"/g, (found) => (found === '"' ? '\\"' : "'"));
+      quote === '"' ? inside : inside.replace(/\\'|"/g, (match) => (match === '"' ? '\\"' : "'"));
     return parseJsonAt(`"${asJson}"`, 0).value as string;
   }
 
   // --- filters -------------------------------------------------------------------------------------------
 
-  private either(): Condition {
-    return this.joined('or', '||', () => this.joined('and', '&&', () => this.single()));
+  private logicalExpression(): Condition {
+    return this.joinedBy('or', '||', () => this.joinedBy('and', '&&', () => this.negatable()));
   }
 
-  private joined(kind: 'or' | 'and', word: string, next: () => Condition): Condition {
+  private joinedBy(kind: 'or' | 'and', token: string, next: () => Condition): Condition {
     const parts = [next()];
-    while (this.isNextWord(word)) parts.push(next());
+    while (this.consumeToken(token)) parts.push(next());
     return parts.length === 1 ? parts[0]! : { kind, parts };
   }
 
-  private single(): Condition {
+  private negatable(): Condition {
     return this.nested(() =>
-      this.isNextWord('!') ? { kind: 'not', part: this.single() } : this.comparison(),
+      this.consumeToken('!') ? { kind: 'not', part: this.negatable() } : this.comparison(),
     );
   }
 
   private comparison(): Condition {
     const left = this.sum();
-    const operator = this.takeWord(OPERATOR) as Operator | undefined;
+    const operator = this.takeToken(OPERATOR) as Operator | undefined;
     if (operator === undefined) return left;
-    return { kind: 'compare', operator, left: this.computable(left), right: this.computable(this.sum()) };
+    return {
+      kind: 'compare',
+      operator,
+      left: this.requireExpression(left),
+      right: this.requireExpression(this.sum()),
+    };
   }
 
   private nested<Part>(read: () => Part): Part {
@@ -216,38 +224,38 @@ class PathParser {
   // --- expressions ---------------------------------------------------------------------------------------
 
   /** Parentheses may hold a condition or an expression. Both are read alike, and a condition is refused where it would be computed with. */
-  private computable(part: Condition): Expression {
+  private requireExpression(part: Condition): Expression {
     if ('parts' in part || part.kind === 'not' || part.kind === 'compare') this.fail('a value');
     return part;
   }
 
   private sum(): Condition {
-    return this.chained(SUM_SIGN, () => this.chained(PRODUCT_SIGN, () => this.signed()));
+    return this.operatorChain(SUM_SIGN, () => this.operatorChain(PRODUCT_SIGN, () => this.unary()));
   }
 
-  private chained(signs: RegExp, next: () => Condition): Condition {
+  private operatorChain(signs: RegExp, next: () => Condition): Condition {
     const first = next();
     const rest: Operation[] = [];
-    for (let sign = this.takeWord(signs); sign !== undefined; sign = this.takeWord(signs))
-      rest.push([sign as Sign, this.computable(next())]);
-    return rest.length === 0 ? first : { kind: 'arithmetic', first: this.computable(first), rest };
+    for (let sign = this.takeToken(signs); sign !== undefined; sign = this.takeToken(signs))
+      rest.push([sign as ArithmeticOperator, this.requireExpression(next())]);
+    return rest.length === 0 ? first : { kind: 'arithmetic', first: this.requireExpression(first), rest };
   }
 
-  private signed(): Condition {
-    const sign = this.takeWord(UNARY_SIGN);
+  private unary(): Condition {
+    const sign = this.takeToken(UNARY_SIGN);
     const operand = this.primary();
     if (sign === undefined) return operand;
-    return { kind: 'signed', isNegative: sign === '-', operand: this.computable(operand) };
+    return { kind: 'signed', isNegative: sign === '-', operand: this.requireExpression(operand) };
   }
 
   private primary(): Condition {
-    if (this.isNextWord('(')) {
-      const inside = this.either();
+    if (this.consumeToken('(')) {
+      const inside = this.logicalExpression();
       this.expect(')');
       return inside;
     }
     const term = this.term();
-    return this.isNext('~') ? { kind: 'call', name: 'keys', args: [term] } : this.withMethods(term);
+    return this.consume('~') ? { kind: 'call', name: 'keys', args: [term] } : this.withMethods(term);
   }
 
   /** `a.f(b)` is `f(a, b)`. */
@@ -259,7 +267,7 @@ class PathParser {
 
   private args(): readonly Expression[] {
     this.expect('(');
-    return this.listed(')', () => this.computable(this.sum()));
+    return this.commaList(')', () => this.requireExpression(this.sum()));
   }
 
   private term(): Expression {
@@ -275,8 +283,8 @@ class PathParser {
 
   /** JSON, in which strings may also stand in single quotes. */
   private literal(): Json {
-    if (this.isNextWord('[')) return new PlainArray(this.listed(']', () => this.literal()));
-    if (this.isNext('{')) return new PlainObject(new Map(this.listed('}', () => this.member())));
+    if (this.consumeToken('[')) return new PlainArray(this.commaList(']', () => this.literal()));
+    if (this.consume('{')) return new PlainObject(new Map(this.commaList('}', () => this.member())));
     const quote = this.text[this.at];
     if (quote === "'") return this.quoted(quote);
     const { value, end } = parseJsonAt(this.text, this.at);
@@ -292,11 +300,11 @@ class PathParser {
   }
 
   /** Items between commas, up to the closing bracket. */
-  private listed<Item>(close: string, read: () => Item): Item[] {
+  private commaList<Item>(close: string, read: () => Item): Item[] {
     const items: Item[] = [];
-    if (this.isNextWord(close)) return items;
+    if (this.consumeToken(close)) return items;
     do items.push(this.nested(read));
-    while (this.isNextWord(','));
+    while (this.consumeToken(','));
     this.expect(close);
     return items;
   }
@@ -309,38 +317,38 @@ class PathParser {
   }
 
   private take(pattern: RegExp): string | undefined {
-    const found = this.peek(pattern);
-    this.at += found?.length ?? 0;
-    return found;
+    const match = this.peek(pattern);
+    this.at += match?.length ?? 0;
+    return match;
   }
 
-  private takeWord(pattern: RegExp): string | undefined {
-    this.skipBlanks();
+  private takeToken(pattern: RegExp): string | undefined {
+    this.skipSpaces();
     return this.at < this.text.length ? this.take(pattern) : undefined;
   }
 
-  private isNext(word: string): boolean {
-    if (!this.text.startsWith(word, this.at)) return false;
-    this.at += word.length;
+  private consume(token: string): boolean {
+    if (!this.text.startsWith(token, this.at)) return false;
+    this.at += token.length;
     return true;
   }
 
-  private isNextWord(word: string): boolean {
-    this.skipBlanks();
-    return this.isNext(word);
+  private consumeToken(token: string): boolean {
+    this.skipSpaces();
+    return this.consume(token);
   }
 
-  private expect(word: string): void {
-    if (!this.isNextWord(word)) this.fail(`'${word}'`);
+  private expect(token: string): void {
+    if (!this.consumeToken(token)) this.fail(`'${token}'`);
   }
 
-  private skipBlanks(): void {
+  private skipSpaces(): void {
     while (this.text[this.at] === ' ' || this.text[this.at] === '\t') this.at++;
   }
 
-  private fail(wanted: string): never {
+  private fail(expected: string): never {
     throw new CommandError(
-      `ERR Error occurred on position ${this.at + 1}, expected one of the following: ${wanted}`,
+      `ERR Error occurred on position ${this.at + 1}, expected one of the following: ${expected}`,
     );
   }
 }

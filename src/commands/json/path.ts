@@ -3,10 +3,10 @@
  * lies deeper.
  */
 import type { JsonDocument } from './document.js';
-import { evaluate, type Scope } from './expression.js';
-import { holds } from './filter.js';
-import { valuesOf } from './functions.js';
-import type { Path, Projection, Selector, Step } from './path-parser.js';
+import { type EvalScope, evaluate } from './expression.js';
+import { evaluateCondition } from './filter.js';
+import { resultValues } from './functions.js';
+import type { Path, PathStep, Projection, Selector } from './path-parser.js';
 import { isArray, isContainer, isObject, type Json } from './values.js';
 
 /** A value, and where it stands. */
@@ -19,38 +19,38 @@ export interface Node {
 }
 
 /** What evaluation needs of a document. */
-export type Ground = Pick<JsonDocument, 'root' | 'load'>;
+export type PathDocument = Pick<JsonDocument, 'root' | 'load'>;
 
-export function nodesAt(document: Ground, { steps }: Pick<Path, 'steps'>): readonly Node[] {
-  return follow(document, rootOf(document), steps);
+export function evaluatePath(document: PathDocument, { steps }: Pick<Path, 'steps'>): readonly Node[] {
+  return followSteps(document, rootNode(document), steps);
 }
 
 /** The values that a projection computes. */
-export function projected(document: Ground, { expression }: Projection): readonly Json[] {
-  const values = valuesOf(evaluate(expression, scopeAt(document, rootOf(document))));
+export function evaluateProjection(document: PathDocument, { expression }: Projection): readonly Json[] {
+  const values = resultValues(evaluate(expression, scopeAt(document, rootNode(document))));
   // A double may overflow on the way, and JSON has no word for the result.
   return values.filter((value) => typeof value !== 'number' || Number.isFinite(value));
 }
 
-function rootOf({ root }: Ground): Node {
+function rootNode({ root }: PathDocument): Node {
   return { value: root, parent: undefined, at: '' };
 }
 
-function scopeAt(document: Ground, current: Node): Scope {
+function scopeAt(document: PathDocument, current: Node): EvalScope {
   return {
     find: ({ isFromRoot, steps }) =>
-      follow(document, isFromRoot ? rootOf(document) : current, steps).map(({ value }) => value),
+      followSteps(document, isFromRoot ? rootNode(document) : current, steps).map(({ value }) => value),
     load: (values) => document.load(values),
   };
 }
 
-export function follow(document: Ground, from: Node, steps: readonly Step[]): readonly Node[] {
+export function followSteps(document: PathDocument, from: Node, steps: readonly PathStep[]): readonly Node[] {
   let nodes: readonly Node[] = [from];
-  for (const { isDeep, selectors } of steps) {
-    if (isDeep || nodes.length > 1) document.load(nodes.map(({ value }) => value));
+  for (const { isRecursive, selectors } of steps) {
+    if (isRecursive || nodes.length > 1) document.load(nodes.map(({ value }) => value));
     const next: Node[] = [];
     for (const node of nodes) {
-      if (isDeep) selectBelow(document, node, selectors, next);
+      if (isRecursive) selectRecursive(document, node, selectors, next);
       else select(document, node, selectors, next);
     }
     nodes = next;
@@ -58,19 +58,24 @@ export function follow(document: Ground, from: Node, steps: readonly Step[]): re
   return nodes;
 }
 
-function selectBelow(document: Ground, node: Node, selectors: readonly Selector[], found: Node[]): void {
+function selectRecursive(
+  document: PathDocument,
+  node: Node,
+  selectors: readonly Selector[],
+  found: Node[],
+): void {
   if (!isContainer(node.value)) return;
   select(document, node, selectors, found);
-  for (const child of childrenOfNode(node)) selectBelow(document, child, selectors, found);
+  for (const child of childNodes(node)) selectRecursive(document, child, selectors, found);
 }
 
-function select(document: Ground, parent: Node, selectors: readonly Selector[], found: Node[]): void {
+function select(document: PathDocument, parent: Node, selectors: readonly Selector[], found: Node[]): void {
   for (const selector of selectors) {
-    for (const node of selected(document, parent, selector)) found.push(node);
+    for (const node of applySelector(document, parent, selector)) found.push(node);
   }
 }
 
-function selected(document: Ground, parent: Node, selector: Selector): Iterable<Node> {
+function applySelector(document: PathDocument, parent: Node, selector: Selector): Iterable<Node> {
   const { value } = parent;
   switch (selector.kind) {
     case 'name': {
@@ -83,39 +88,43 @@ function selected(document: Ground, parent: Node, selector: Selector): Iterable<
       return index < 0 || index >= value.length ? [] : [{ value: value.at(index), parent, at: index }];
     }
     case 'slice':
-      return isArray(value) ? sliceOf(parent, value.length, selector) : [];
+      return isArray(value) ? selectSlice(parent, value.length, selector) : [];
     case 'all':
-      return childrenOfNode(parent);
+      return childNodes(parent);
     case 'filter': {
-      const children = [...childrenOfNode(parent)];
+      const children = [...childNodes(parent)];
       document.load(children.map((child) => child.value));
-      return children.filter((child) => holds(selector.condition, scopeAt(document, child)));
+      return children.filter((child) => evaluateCondition(selector.condition, scopeAt(document, child)));
     }
   }
 }
 
-function* sliceOf(parent: Node, length: number, slice: Extract<Selector, { kind: 'slice' }>): Iterable<Node> {
-  const { by } = slice;
-  if (by === 0) return;
-  const bound = (given: number | undefined, otherwise: number): number => {
-    if (given === undefined) return otherwise;
+function* selectSlice(
+  parent: Node,
+  length: number,
+  slice: Extract<Selector, { kind: 'slice' }>,
+): Iterable<Node> {
+  const { stride } = slice;
+  if (stride === 0) return;
+  const clampIndex = (given: number | undefined, fallback: number): number => {
+    if (given === undefined) return fallback;
     const index = given < 0 ? given + length : given;
-    return by > 0 ? Math.min(Math.max(index, 0), length) : Math.min(Math.max(index, -1), length - 1);
+    return stride > 0 ? Math.min(Math.max(index, 0), length) : Math.min(Math.max(index, -1), length - 1);
   };
-  const from = bound(slice.from, by > 0 ? 0 : length - 1);
-  const to = bound(slice.to, by > 0 ? length : -1);
+  const from = clampIndex(slice.from, stride > 0 ? 0 : length - 1);
+  const to = clampIndex(slice.to, stride > 0 ? length : -1);
   const array = parent.value;
   if (!isArray(array)) return;
-  if (by === 1) {
+  if (stride === 1) {
     let index = from;
     for (const value of array.slice(from, Math.max(from, to))) yield { value, parent, at: index++ };
     return;
   }
-  for (let index = from; by > 0 ? index < to : index > to; index += by)
+  for (let index = from; stride > 0 ? index < to : index > to; index += stride)
     yield { value: array.at(index), parent, at: index };
 }
 
-function* childrenOfNode(parent: Node): Iterable<Node> {
+function* childNodes(parent: Node): Iterable<Node> {
   const { value } = parent;
   if (isArray(value)) {
     let index = 0;

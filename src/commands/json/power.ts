@@ -3,15 +3,15 @@
  *
  * The power is exp(exponent * ln(base)), computed with big integers in fixed point and rounded at the end.
  */
-const POINT = 256n;
-const ONE = 1n << POINT;
+const FIXED_POINT_BITS = 256n;
+const ONE = 1n << FIXED_POINT_BITS;
 /** The result is cut to so many bits first: what is exact, or exactly between two doubles, loses the error of the series. */
-const KEPT_BITS = 128;
+const RESULT_BITS = 128;
 /** Beyond these powers of two there are no doubles. */
 const EXPONENT_MAX = 1100n;
 const FRACTION_BITS = 52;
 const BIAS = 1023;
-const LN2 = logarithmOf(2n * ONE);
+const LN2 = fixedPointLog(2n * ONE);
 
 const view = new DataView(new ArrayBuffer(8));
 
@@ -23,10 +23,10 @@ export function power(base: number, exponent: number): number {
     return (Math.abs(exponent % 2) === 1 ? -1 : 1) * power(-base, exponent);
   }
   if (base === 0) return exponent > 0 ? 0 : Number.POSITIVE_INFINITY;
-  const [whole, scale] = partsOf(base);
-  const top = BigInt(whole.toString(2).length - 1);
-  const logarithm = logarithmOf((whole << POINT) >> top) + (scale + top) * LN2;
-  const [factor, shift] = partsOf(Math.abs(exponent));
+  const [mantissa, scale] = decompose(base);
+  const top = BigInt(mantissa.toString(2).length - 1);
+  const logarithm = fixedPointLog((mantissa << FIXED_POINT_BITS) >> top) + (scale + top) * LN2;
+  const [factor, shift] = decompose(Math.abs(exponent));
   return exponential(((exponent < 0 ? -factor : factor) * logarithm) << shift);
 }
 
@@ -37,7 +37,7 @@ export function binaryExponent(value: number): number {
 }
 
 /** A positive number as `whole * 2 ** scale`. */
-function partsOf(value: number): readonly [whole: bigint, scale: bigint] {
+function decompose(value: number): readonly [mantissa: bigint, scale: bigint] {
   const exponent = binaryExponent(value);
   view.setFloat64(0, value);
   const fraction = BigInt.asUintN(FRACTION_BITS, view.getBigUint64(0));
@@ -46,27 +46,29 @@ function partsOf(value: number): readonly [whole: bigint, scale: bigint] {
 }
 
 /** For 1 to 2: ln x = 2 * (s + s^3 / 3 + s^5 / 5 + ...) with s = (x - 1) / (x + 1). */
-function logarithmOf(value: bigint): bigint {
-  const s = ((value - ONE) << POINT) / (value + ONE);
-  const square = (s * s) >> POINT;
+function fixedPointLog(value: bigint): bigint {
+  const s = ((value - ONE) << FIXED_POINT_BITS) / (value + ONE);
+  const square = (s * s) >> FIXED_POINT_BITS;
   let sum = 0n;
-  for (let term = s, odd = 1n; term > 0n; term = (term * square) >> POINT, odd += 2n) sum += term / odd;
+  for (let term = s, odd = 1n; term > 0n; term = (term * square) >> FIXED_POINT_BITS, odd += 2n)
+    sum += term / odd;
   return 2n * sum;
 }
 
 function exponential(value: bigint): number {
-  const twos = value / LN2;
-  if (twos > EXPONENT_MAX) return Number.POSITIVE_INFINITY;
-  if (twos < -EXPONENT_MAX) return 0;
-  const rest = value - twos * LN2;
+  const binaryPower = value / LN2;
+  if (binaryPower > EXPONENT_MAX) return Number.POSITIVE_INFINITY;
+  if (binaryPower < -EXPONENT_MAX) return 0;
+  const remainder = value - binaryPower * LN2;
   let sum = 0n;
-  for (let term = ONE, n = 1n; term !== 0n; term = (term * rest) / (n++ << POINT)) sum += term;
-  const dropped = POINT - BigInt(KEPT_BITS);
-  const fraction = Number((sum + (1n << (dropped - 1n))) >> dropped) / twoTo(BigInt(KEPT_BITS));
+  for (let term = ONE, n = 1n; term !== 0n; term = (term * remainder) / (n++ << FIXED_POINT_BITS))
+    sum += term;
+  const dropped = FIXED_POINT_BITS - BigInt(RESULT_BITS);
+  const fraction = Number((sum + (1n << (dropped - 1n))) >> dropped) / powerOfTwo(BigInt(RESULT_BITS));
   // In two steps, because the power of two by itself may be no double.
-  return fraction * twoTo(twos / 2n) * twoTo(twos - twos / 2n);
+  return fraction * powerOfTwo(binaryPower / 2n) * powerOfTwo(binaryPower - binaryPower / 2n);
 }
 
-function twoTo(exponent: bigint): number {
+function powerOfTwo(exponent: bigint): number {
   return exponent < 0n ? 1 / Number(1n << -exponent) : Number(1n << exponent);
 }

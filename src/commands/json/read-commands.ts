@@ -14,27 +14,27 @@ import {
   simple,
 } from '../../resp/reply.js';
 import type { View } from '../../slot/model/txn.js';
-import { INT64_MAX, isWord } from '../core/arguments.js';
-import { traits } from '../core/command-flags.js';
-import { type Args, CommandError, type ReadRow } from '../core/command-spec.js';
+import { INT64_MAX, isKeyword } from '../core/arguments.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import { type Args, CommandError, type ReadCommand } from '../core/command-spec.js';
 import { syntaxError, wrongArity } from '../core/errors.js';
-import { followsRedis74 } from '../core/feature-levels.js';
+import { usesRedis74Behavior } from '../core/feature-levels.js';
 import { keyAt, keys, keysBetween, READ_KEY } from '../core/key-specs.js';
 import { helpReply } from '../core/text-replies.js';
 import {
-  DOCUMENT,
-  documentAt,
-  isDocument,
-  missingPath,
+  documentExists,
+  findDocument,
+  missingPathError,
   NO_KEY,
+  PATH_READ_SPEC,
   pathArgument,
-  READS_PATH,
-  showEach,
+  ROOT_PATH,
+  replyForMatches,
 } from './command-helpers.js';
 import { type JsonDocument, openDocument } from './document.js';
-import { textOf } from './parse.js';
-import { nodesAt, projected } from './path.js';
-import { type Path, type Projection, parsePath, parseProjection } from './path-parser.js';
+import { decodeUtf8 } from './parse.js';
+import { evaluatePath, evaluateProjection } from './path.js';
+import { type Path, type Projection, parsePath, parsePathOrProjection } from './path-parser.js';
 import { doubleText, jsonText, NO_SPACING, type Spacing } from './stringify.js';
 import { isArray, isContainer, isObject, type Json, PlainArray, PlainObject, typeOfValue } from './values.js';
 
@@ -43,40 +43,42 @@ export const WRONG_FORMAT = 'ERR wrong reply format';
 export const NOT_IN_RESP2 = error('ERR FORMAT argument is not supported on RESP2');
 
 /** Commands that answer values take projections, too. */
-type Asked = Path | Projection;
+type PathOrProjection = Path | Projection;
 
 interface GetOptions {
   readonly spacing: Spacing;
   readonly format: Format;
-  readonly paths: readonly Asked[];
+  readonly paths: readonly PathOrProjection[];
 }
 
-function getOptions(args: Args): GetOptions {
+function parseGetOptions(args: Args): GetOptions {
   let spacing = NO_SPACING;
   let format: Format = 'string';
   let at = 2;
   for (; at < args.length; at += 2) {
-    const word = args[at]!;
+    const keyword = args[at]!;
     // Accepted from older clients: nothing is escaped that needn't be.
-    if (isWord(word, 'noescape')) {
+    if (isKeyword(keyword, 'noescape')) {
       at--;
       continue;
     }
-    const option = (['indent', 'newline', 'space', 'format'] as const).find((each) => isWord(word, each));
+    const option = (['indent', 'newline', 'space', 'format'] as const).find((item) =>
+      isKeyword(keyword, item),
+    );
     if (option === undefined) break;
     const value = args[at + 1];
     if (value === undefined) throw new CommandError(wrongArity('json.get'));
     if (option === 'format') format = formatArgument(value, 'string');
-    else spacing = { ...spacing, [option]: textOf(value) };
+    else spacing = { ...spacing, [option]: decodeUtf8(value) };
   }
-  return { spacing, format, paths: args.slice(at).map((path) => parseProjection(textOf(path))) };
+  return { spacing, format, paths: args.slice(at).map((path) => parsePathOrProjection(decodeUtf8(path))) };
 }
 
 /** `word`: how this command calls plain text. */
-export function formatArgument(value: Buffer, word: 'string' | 'strings'): Format {
-  if (isWord(value, word)) return 'string';
-  if (isWord(value, 'expand')) return 'expand';
-  if (isWord(value, 'expand1')) return 'expand1';
+export function formatArgument(value: Buffer, textKeyword: 'string' | 'strings'): Format {
+  if (isKeyword(value, textKeyword)) return 'string';
+  if (isKeyword(value, 'expand')) return 'expand';
+  if (isKeyword(value, 'expand1')) return 'expand1';
   throw new CommandError(WRONG_FORMAT);
 }
 
@@ -88,55 +90,61 @@ const get = {
   group: 'json',
   complexity: 'O(N) where N is the size of the document.',
   arity: -2,
-  ...traits('json', ['readonly']),
+  ...flagsAndCategories('json', ['readonly']),
   keys: READ_KEY,
-  validate: (args: Args) => void getOptions(args),
+  validate: (args: Args) => void parseGetOptions(args),
   read(view, args) {
-    const { spacing, format, paths } = getOptions(args);
-    const document = documentAt(view, args[1]!);
+    const { spacing, format, paths } = parseGetOptions(args);
+    const document = findDocument(view, args[1]!);
     if (document === undefined) return NULL;
-    if (format === 'string') return bulk(textAt(document, paths, spacing));
-    const asked = paths.length > 0 ? paths : [parsePath('$')];
-    const found = asked.map((path) => array(valuesAt(document, path).map((each) => expanded(each, format))));
+    if (format === 'string') return bulk(formatPaths(document, paths, spacing));
+    const requested = paths.length > 0 ? paths : [parsePath('$')];
+    const found = requested.map((path) =>
+      array(loadValues(document, path).map((item) => expandedReply(item, format))),
+    );
     return either(NOT_IN_RESP2, array(found));
   },
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 /** All that will be read of them is loaded together. */
-function valuesAt(document: JsonDocument, path: Asked): readonly Json[] {
+function loadValues(document: JsonDocument, path: PathOrProjection): readonly Json[] {
   const values =
-    'steps' in path ? nodesAt(document, path).map(({ value }) => value) : projected(document, path);
+    'steps' in path
+      ? evaluatePath(document, path).map(({ value }) => value)
+      : evaluateProjection(document, path);
   document.load(values);
   return values;
 }
 
 /** Whether its first value is answered alone. A projection always gives an array. */
-function meansOne(path: Asked): boolean {
+function isSingleValuePath(path: PathOrProjection): boolean {
   return path.isLegacy && 'steps' in path;
 }
 
-function firstAt(document: JsonDocument, path: Asked): Json {
-  const [first] = valuesAt(document, path);
-  if (first === undefined) throw missingPath(path);
+function firstValue(document: JsonDocument, path: PathOrProjection): Json {
+  const [first] = loadValues(document, path);
+  if (first === undefined) throw missingPathError(path);
   return first;
 }
 
-function textAt(document: JsonDocument, paths: readonly Asked[], spacing: Spacing): string {
+function formatPaths(document: JsonDocument, paths: readonly PathOrProjection[], spacing: Spacing): string {
   const areLegacy = paths.every(({ isLegacy }) => isLegacy);
-  const answerTo = (path: Asked): Json =>
-    areLegacy && meansOne(path) ? firstAt(document, path) : new PlainArray([...valuesAt(document, path)]);
-  if (paths.length < 2) return jsonText(answerTo(paths[0] ?? parsePath('.')), spacing);
-  return jsonText(new PlainObject(new Map(paths.map((path) => [path.text, answerTo(path)]))), spacing);
+  const valueForPath = (path: PathOrProjection): Json =>
+    areLegacy && isSingleValuePath(path)
+      ? firstValue(document, path)
+      : new PlainArray([...loadValues(document, path)]);
+  if (paths.length < 2) return jsonText(valueForPath(paths[0] ?? parsePath('.')), spacing);
+  return jsonText(new PlainObject(new Map(paths.map((path) => [path.text, valueForPath(path)]))), spacing);
 }
 
 /** As RESP3 has it; `expand1`: arrays and objects as text. */
-export function expanded(value: Json, format: Format): Reply {
+export function expandedReply(value: Json, format: Format): Reply {
   if (!isContainer(value)) return scalarReply(value);
   if (format !== 'expand') return bulk(jsonText(value));
   if (isArray(value))
-    return array(Array.from(value.slice(0, value.length), (item) => expanded(item, format)));
+    return array(Array.from(value.slice(0, value.length), (item) => expandedReply(item, format)));
   return map(
-    Array.from(value.members(), ([name, member]) => [bulk(name), expanded(member, format)] as const),
+    Array.from(value.members(), ([name, member]) => [bulk(name), expandedReply(member, format)] as const),
   );
 }
 
@@ -151,8 +159,8 @@ export function numberReply(value: bigint | number): Reply {
   if (typeof value === 'number') return { kind: 'double', value, text: doubleText(value) };
   // The protocol's integers have a sign and 64 bits.
   if (value > INT64_MAX) return { kind: 'double', value: Number(value), text: String(value) };
-  const small = Number(value);
-  return integer(Number.isSafeInteger(small) ? small : value);
+  const asNumber = Number(value);
+  return integer(Number.isSafeInteger(asNumber) ? asNumber : value);
 }
 
 const mget = {
@@ -163,133 +171,133 @@ const mget = {
   group: 'json',
   complexity: 'O(N) where N is the size of all the documents.',
   arity: -3,
-  ...traits('json', ['readonly']),
+  ...flagsAndCategories('json', ['readonly']),
   keys: keys(keysBetween(1, -2, 'RO', 'access')),
   read(view, args) {
     const names = args.slice(1, -1);
     view.prefetch(names);
-    const path = pathOrNothing(args.at(-1)!);
-    return array(names.map((key) => (path === undefined ? NULL : valueFrom(view, key, path))));
+    const path = tryParsePath(args.at(-1)!);
+    return array(names.map((key) => (path === undefined ? NULL : mgetReply(view, key, path))));
   },
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 /** A path that is none finds nothing, as in Redis. */
-function pathOrNothing(bytes: Buffer): Asked | undefined {
+function tryParsePath(bytes: Buffer): PathOrProjection | undefined {
   try {
-    return parseProjection(textOf(bytes));
-  } catch (thrown) {
-    if (thrown instanceof CommandError) return undefined;
-    throw thrown;
+    return parsePathOrProjection(decodeUtf8(bytes));
+  } catch (caught) {
+    if (caught instanceof CommandError) return undefined;
+    throw caught;
   }
 }
 
-function valueFrom(view: View, key: Buffer, path: Asked): Reply {
+function mgetReply(view: View, key: Buffer, path: PathOrProjection): Reply {
   if (view.get(key)?.kind !== 'ReJSON-RL') return NULL;
-  const values = valuesAt(openDocument(view, key), path);
-  if (!meansOne(path)) return bulk(jsonText(new PlainArray([...values])));
+  const values = loadValues(openDocument(view, key), path);
+  if (!isSingleValuePath(path)) return bulk(jsonText(new PlainArray([...values])));
   return values.length === 0 ? NULL : bulk(jsonText(values[0]!));
 }
 
 const type = {
-  ...READS_PATH,
+  ...PATH_READ_SPEC,
   name: 'json.type',
   summary: 'Returns the types of the values at a path.',
   complexity: 'O(1) for a path to one value, else O(N) where N is the size of the document.',
   read(view, args) {
     const path = pathArgument(args, 2);
-    const document = documentAt(view, args[1]!);
-    const types = document && nodesAt(document, path).map(({ value }) => bulk(typeOfValue(value)));
+    const document = findDocument(view, args[1]!);
+    const types = document && evaluatePath(document, path).map(({ value }) => bulk(typeOfValue(value)));
     const found = types === undefined || path.isLegacy ? (types?.[0] ?? NULL) : array(types);
     return either(found, array([found]));
   },
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 const objkeys = {
-  ...READS_PATH,
+  ...PATH_READ_SPEC,
   name: 'json.objkeys',
   summary: "Returns the names of the members of a path's objects.",
   complexity: 'O(N) where N is the number of members.',
   read(view, args) {
     const path = pathArgument(args, 2);
-    const document = documentOrNull(view, args[1]!, path);
+    const document = findDocumentForPath(view, args[1]!, path);
     if (document === undefined) return NULL;
-    if (path.isLegacy && nodesAt(document, path).length === 0) return NULL;
-    return showEach(document, path, 'object', ({ value }) =>
+    if (path.isLegacy && evaluatePath(document, path).length === 0) return NULL;
+    return replyForMatches(document, path, 'object', ({ value }) =>
       isObject(value) ? array(Array.from(value.members(), ([name]) => bulk(name))) : undefined,
     );
   },
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 /** Where nothing is: null for a path of the older form, else an error. */
-function documentOrNull(view: View, key: Buffer, { isLegacy }: Path): JsonDocument | undefined {
-  const document = documentAt(view, key);
+function findDocumentForPath(view: View, key: Buffer, { isLegacy }: Path): JsonDocument | undefined {
+  const document = findDocument(view, key);
   if (document === undefined && !isLegacy) throw new CommandError(NO_KEY);
   return document;
 }
 
 const objlen = {
-  ...READS_PATH,
+  ...PATH_READ_SPEC,
   name: 'json.objlen',
   summary: "Returns how many members a path's objects have.",
   complexity: 'O(1) for a path to one value, else O(N) where N is the size of the document.',
   read(view, args) {
     const path = pathArgument(args, 2);
-    const document = documentAt(view, args[1]!);
-    if (document === undefined && !path.isLegacy) throw missingPath(path);
+    const document = findDocument(view, args[1]!);
+    if (document === undefined && !path.isLegacy) throw missingPathError(path);
     if (document === undefined) return NULL;
-    if (path.isLegacy && nodesAt(document, path).length === 0) return NULL;
-    return showEach(document, path, 'object', ({ value }) =>
+    if (path.isLegacy && evaluatePath(document, path).length === 0) return NULL;
+    return replyForMatches(document, path, 'object', ({ value }) =>
       isObject(value) ? integer(value.size) : undefined,
     );
   },
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 const strlen = {
-  ...READS_PATH,
+  ...PATH_READ_SPEC,
   name: 'json.strlen',
   summary: "Returns the length of a path's strings, in bytes.",
   complexity: 'O(1) for a path to one value, else O(N) where N is the size of the document.',
   read(view, args) {
     const path = pathArgument(args, 2);
-    const document = documentOrNull(view, args[1]!, path);
+    const document = findDocumentForPath(view, args[1]!, path);
     if (document === undefined) return NULL;
-    return showEach(document, path, 'string', ({ value }) =>
+    return replyForMatches(document, path, 'string', ({ value }) =>
       typeof value === 'string' ? integer(Buffer.byteLength(value)) : undefined,
     );
   },
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 const resp = {
-  ...READS_PATH,
+  ...PATH_READ_SPEC,
   name: 'json.resp',
   summary: 'Returns the values at a path as replies of the protocol.',
   complexity: 'O(N) where N is the size of the values.',
-  validate: (args: Args) => void askedOfResp(args),
+  validate: (args: Args) => void parseRespPath(args),
   read(view, args, ctx) {
-    const path = askedOfResp(args);
-    const document = documentAt(view, args[1]!);
+    const path = parseRespPath(args);
+    const document = findDocument(view, args[1]!);
     if (document === undefined) return NULL;
-    const fraction = followsRedis74(ctx) ? double : (value: number) => bulk(doubleText(value));
-    return meansOne(path)
-      ? inWords(firstAt(document, path), fraction)
-      : array(valuesAt(document, path).map((value) => inWords(value, fraction)));
+    const floatReply = usesRedis74Behavior(ctx) ? double : (value: number) => bulk(doubleText(value));
+    return isSingleValuePath(path)
+      ? respReply(firstValue(document, path), floatReply)
+      : array(loadValues(document, path).map((value) => respReply(value, floatReply)));
   },
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
-function askedOfResp([, , path]: Args): Asked {
-  return parseProjection(path === undefined ? DOCUMENT : textOf(path));
+function parseRespPath([, , path]: Args): PathOrProjection {
+  return parsePathOrProjection(path === undefined ? ROOT_PATH : decodeUtf8(path));
 }
 
 /** Arrays and objects begin with their bracket, so that they are told from each other in any protocol. */
-function inWords(value: Json, fraction: (value: number) => Reply): Reply {
-  const nested = (inner: Json): Reply => inWords(inner, fraction);
+function respReply(value: Json, floatReply: (value: number) => Reply): Reply {
+  const nested = (inner: Json): Reply => respReply(inner, floatReply);
   if (isArray(value)) return array([simple('['), ...Array.from(value.slice(0, value.length), nested)]);
   if (isObject(value)) {
     const members = [...value.members()].flatMap(([name, member]) => [bulk(name), nested(member)]);
     return array([simple('{'), ...members]);
   }
   if (typeof value === 'boolean') return simple(String(value));
-  return typeof value === 'number' ? fraction(value) : scalarReply(value as null | bigint | string);
+  return typeof value === 'number' ? floatReply(value) : scalarReply(value as null | bigint | string);
 }
 
 const debug = {
@@ -300,24 +308,26 @@ const debug = {
   group: 'json',
   complexity: 'O(N) where N is the size of the values.',
   arity: -2,
-  ...traits('json', ['readonly']),
+  ...flagsAndCategories('json', ['readonly']),
   keys: keys(keyAt(2, 'RO')),
   validate(args: Args) {
-    if (isWord(args[1]!, 'help')) return;
-    if (!isWord(args[1]!, 'memory')) throw syntaxError();
+    if (isKeyword(args[1]!, 'help')) return;
+    if (!isKeyword(args[1]!, 'memory')) throw syntaxError();
     if (args.length < 3) throw new CommandError(wrongArity('json.debug'));
     pathArgument(args, 3);
   },
   read(view, args) {
-    if (isWord(args[1]!, 'help')) return helpReply('json.debug', HELP);
+    if (isKeyword(args[1]!, 'help')) return helpReply('json.debug', HELP);
     const path = pathArgument(args, 3);
-    if (!isDocument(view, args[2]!)) return path.isLegacy ? integer(0) : array([]);
+    if (!documentExists(view, args[2]!)) return path.isLegacy ? integer(0) : array([]);
     const document = openDocument(view, args[2]!);
     if (path.isLegacy && path.steps.length === 0) return integer(document.bytes);
-    return showEach(document, path, 'object', ({ value }) => integer(Buffer.byteLength(jsonText(value))));
+    return replyForMatches(document, path, 'object', ({ value }) =>
+      integer(Buffer.byteLength(jsonText(value))),
+    );
   },
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 const HELP = ['MEMORY <key> [path]', '    Return about the bytes that the values at <path> take.'];
 
-export const jsonReadRows = [get, mget, type, objkeys, objlen, strlen, resp, debug] as const;
+export const jsonReadCommands = [get, mget, type, objkeys, objlen, strlen, resp, debug] as const;

@@ -13,12 +13,12 @@ import { CommandError } from '../core/command-spec.js';
 import type { ModuleType } from '../core/module-type.js';
 import { decodeCbor } from './cbor.js';
 import { openDocument, putDocument } from './document.js';
-import { DEPTH_MAX, parseArgument } from './parse.js';
+import { DEPTH_MAX, parseJsonArgument } from './parse.js';
 import { jsonText } from './stringify.js';
 import { type Json, PlainArray, PlainObject } from './values.js';
 
 const NODES = 0;
-const TEXT_WITH_MORE = 2;
+const TEXT_WITH_EXTRAS = 2;
 const TEXT = 3;
 const CBOR = 4;
 
@@ -26,30 +26,30 @@ const NODE = { null: 1, string: 2, double: 4, integer: 8, boolean: 16, object: 3
 
 export const jsonType: ModuleType = {
   version: TEXT,
-  *elementsOf(view, key) {
+  *serialize(view, key) {
     const document = openDocument(view, key);
     document.load([document.root]);
     yield stringElement(Buffer.from(jsonText(document.root)));
   },
   restore(txn, key, elements, version) {
-    const read = readDocument(elements, version);
-    elements.end();
-    putDocument(txn, key, read);
+    const value = readDocument(elements, version);
+    elements.expectEnd();
+    putDocument(txn, key, value);
   },
-  bytesOf: (view, key) => openDocument(view, key).bytes,
+  memoryUsage: (view, key) => openDocument(view, key).bytes,
 };
 
 function readDocument(elements: ElementReader, version: number): Json {
   switch (version) {
     case NODES:
       return readNode(elements, 0);
-    case TEXT_WITH_MORE: {
+    case TEXT_WITH_EXTRAS: {
       const text = elements.bytes();
-      if (elements.integer() !== 0n) for (let more = 0; more < 2; more++) elements.bytes();
-      return parsed(text);
+      if (elements.integer() !== 0n) for (let extra = 0; extra < 2; extra++) elements.bytes();
+      return parseDocumentText(text);
     }
     case TEXT:
-      return parsed(elements.bytes());
+      return parseDocumentText(elements.bytes());
     case CBOR:
       return decodeCbor(elements.bytes());
     default:
@@ -57,11 +57,11 @@ function readDocument(elements: ElementReader, version: number): Json {
   }
 }
 
-function parsed(text: Buffer): Json {
+function parseDocumentText(text: Buffer): Json {
   try {
-    return parseArgument(text);
-  } catch (thrown) {
-    throw thrown instanceof CommandError ? new MalformedValue(thrown.message) : thrown;
+    return parseJsonArgument(text);
+  } catch (error) {
+    throw error instanceof CommandError ? new MalformedValue(error.message) : error;
   }
 }
 
@@ -81,12 +81,13 @@ function readNode(elements: ElementReader, depth: number): Json {
       return elements.bytes().toString() === '1';
     case NODE.array: {
       const items: Json[] = [];
-      for (let left = elements.count(); left > 0; left--) items.push(readNode(elements, depth + 1));
+      for (let remaining = elements.count(); remaining > 0; remaining--)
+        items.push(readNode(elements, depth + 1));
       return new PlainArray(items);
     }
     case NODE.object: {
       const map = new Map<string, Json>();
-      for (let left = elements.count(); left > 0; left--) {
+      for (let remaining = elements.count(); remaining > 0; remaining--) {
         if (elements.count() !== NODE.member) throw new MalformedValue('a member without a name');
         const name = elements.bytes().toString();
         map.set(name, readNode(elements, depth + 1));

@@ -15,37 +15,37 @@ const LABEL_BYTES = 6;
 const [NAMES, ELEMENTS, END] = [0, 1, 2];
 const KINDS = [undefined, 'object', 'array'] as const;
 
-export interface Reference {
+export interface ContainerRef {
   readonly kind: 'object' | 'array';
   readonly id: number;
 }
 
-export interface Head {
+export interface DocumentHeader {
   readonly nextId: number;
   readonly bytes: number;
-  readonly slot: Buffer;
+  readonly encoded: Buffer;
 }
 
-export function encodeDocumentHead({ nextId, bytes, slot }: Head): Buffer {
-  return new ByteWriter(slot.length + 16).varint(nextId).varint(bytes).raw(slot).finish();
+export function encodeDocumentHeader({ nextId, bytes, encoded }: DocumentHeader): Buffer {
+  return new ByteWriter(encoded.length + 16).varint(nextId).varint(bytes).raw(encoded).finish();
 }
 
-export function decodeDocumentHead(head: Buffer): Head {
+export function decodeDocumentHeader(head: Buffer): DocumentHeader {
   const input = new ByteReader(head);
-  return { nextId: input.varint(), bytes: input.varint(), slot: input.raw(input.remaining) };
+  return { nextId: input.varint(), bytes: input.varint(), encoded: input.raw(input.remaining) };
 }
 
 /** undefined: the slot holds the value's text. */
-export function referenceIn(slot: Buffer): Reference | undefined {
-  const kind = KINDS[slot[0]!];
-  return kind && { kind, id: slot.readUIntBE(1, ID_BYTES) };
+export function decodeReference(encoded: Buffer): ContainerRef | undefined {
+  const kind = KINDS[encoded[0]!];
+  return kind && { kind, id: encoded.readUIntBE(1, ID_BYTES) };
 }
 
-export function referenceSlot({ kind, id }: Reference): Buffer {
-  const slot = Buffer.allocUnsafe(1 + ID_BYTES);
-  slot[0] = KINDS.indexOf(kind);
-  slot.writeUIntBE(id, 1, ID_BYTES);
-  return slot;
+export function encodeReference({ kind, id }: ContainerRef): Buffer {
+  const encoded = Buffer.allocUnsafe(1 + ID_BYTES);
+  encoded[0] = KINDS.indexOf(kind);
+  encoded.writeUIntBE(id, 1, ID_BYTES);
+  return encoded;
 }
 
 export function elementKey(id: number, label: number): Buffer {
@@ -56,15 +56,15 @@ export function elementKey(id: number, label: number): Buffer {
 }
 
 /** Id of the container that the row belongs to. */
-export function idOf(key: Buffer): number {
+export function decodeContainerId(key: Buffer): number {
   return key.readUIntBE(0, ID_BYTES);
 }
 
-export function labelOf(elementKeyOrName: Buffer): number {
+export function decodeLabel(elementKeyOrName: Buffer): number {
   return elementKeyOrName.readUIntBE(elementKeyOrName.length - LABEL_BYTES, LABEL_BYTES);
 }
 
-export function labelBytes(label: number): Buffer {
+export function encodeLabel(label: number): Buffer {
   const bytes = Buffer.allocUnsafe(LABEL_BYTES);
   bytes.writeUIntBE(label, 0, LABEL_BYTES);
   return bytes;
@@ -82,15 +82,15 @@ export function elementBounds(id: number): readonly [from: Buffer, to: Buffer] {
   return [prefix(id, ELEMENTS), prefix(id, END)];
 }
 
-function prefix(id: number, part: number): Buffer {
+function prefix(id: number, section: number): Buffer {
   const key = Buffer.allocUnsafe(ID_BYTES + 1);
-  writePrefix(key, id, part);
+  writePrefix(key, id, section);
   return key;
 }
 
-function writePrefix(key: Buffer, id: number, part: number): void {
+function writePrefix(key: Buffer, id: number, section: number): void {
   key.writeUIntBE(id, 0, ID_BYTES);
-  key[ID_BYTES] = part;
+  key[ID_BYTES] = section;
 }
 
 export interface Member {
@@ -98,8 +98,8 @@ export interface Member {
   readonly slot: Buffer;
 }
 
-export function encodeMember(name: string, slot: Buffer): Buffer {
-  return new ByteWriter(slot.length + name.length + 8).text(name).raw(slot).finish();
+export function encodeMember(name: string, encoded: Buffer): Buffer {
+  return new ByteWriter(encoded.length + name.length + 8).text(name).raw(encoded).finish();
 }
 
 export function decodeMember(value: Buffer): Member {

@@ -21,16 +21,16 @@ export function jsonText(value: Json, spacing: Spacing = NO_SPACING, level = 0):
   if (stored !== undefined) return stored;
   const { indent, newline, space } = spacing;
   const [open, close] = value.kind === 'array' ? '[]' : '{}';
-  const parts: string[] = [];
+  const items: string[] = [];
   if (value.kind === 'array') {
-    for (const item of value.slice(0, value.length)) parts.push(jsonText(item, spacing, level + 1));
+    for (const item of value.slice(0, value.length)) items.push(jsonText(item, spacing, level + 1));
   } else {
     for (const [name, member] of value.members())
-      parts.push(`${stringText(name)}:${space}${jsonText(member, spacing, level + 1)}`);
+      items.push(`${stringText(name)}:${space}${jsonText(member, spacing, level + 1)}`);
   }
-  if (parts.length === 0) return `${open}${close}`;
-  const between = newline + indent.repeat(level + 1);
-  return `${open}${between}${parts.join(`,${between}`)}${newline}${indent.repeat(level)}${close}`;
+  if (items.length === 0) return `${open}${close}`;
+  const separator = newline + indent.repeat(level + 1);
+  return `${open}${separator}${items.join(`,${separator}`)}${newline}${indent.repeat(level)}${close}`;
 }
 
 export function scalarText(value: null | boolean | bigint | number | string): string {

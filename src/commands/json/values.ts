@@ -11,12 +11,12 @@ import { INT64_MAX, INT64_MIN } from '../core/arguments.js';
 
 export type Json = null | boolean | bigint | number | string | JsonArray | JsonObject;
 
-interface Stored {
+interface StoredContainer {
   /** Its text as it is stored, where that is still true: most of it is copied without a look at it. */
   storedText?(): string | undefined;
 }
 
-export interface JsonArray extends Stored {
+export interface JsonArray extends StoredContainer {
   readonly kind: 'array';
   readonly length: number;
   /** The index exists. */
@@ -30,7 +30,7 @@ export interface JsonArray extends Stored {
   remove(indexes: readonly number[]): void;
 }
 
-export interface JsonObject extends Stored {
+export interface JsonObject extends StoredContainer {
   readonly kind: 'object';
   readonly size: number;
   get(name: string): Json | undefined;
@@ -43,7 +43,7 @@ export interface JsonObject extends Stored {
 export type Container = JsonArray | JsonObject;
 
 /** What a small value is a part of; it is told of every change. */
-export interface Owner {
+export interface ChangeListener {
   changed(): void;
 }
 
@@ -52,7 +52,7 @@ export class PlainArray implements JsonArray {
 
   constructor(
     readonly items: Json[],
-    private readonly owner?: Owner,
+    private readonly owner?: ChangeListener,
   ) {}
 
   get length(): number {
@@ -80,12 +80,12 @@ export class PlainArray implements JsonArray {
   }
 
   remove(indexes: readonly number[]): void {
-    const gone = new Set(indexes);
-    let kept = 0;
+    const removed = new Set(indexes);
+    let keptCount = 0;
     this.items.forEach((item, index) => {
-      if (!gone.has(index)) this.items[kept++] = item;
+      if (!removed.has(index)) this.items[keptCount++] = item;
     });
-    this.items.length = kept;
+    this.items.length = keptCount;
     this.owner?.changed();
   }
 }
@@ -95,7 +95,7 @@ export class PlainObject implements JsonObject {
 
   constructor(
     readonly map: Map<string, Json>,
-    private readonly owner?: Owner,
+    private readonly owner?: ChangeListener,
   ) {}
 
   get size(): number {
@@ -162,33 +162,33 @@ export function typeOfValue(value: Json): TypeName {
 }
 
 /** `1` and `1.0` are different values; members may stand in any order. */
-export function isSame(one: Json, other: Json): boolean {
-  if (!isContainer(one) || !isContainer(other)) return one === other;
-  if (one.kind === 'array') return other.kind === 'array' && isSameArray(one, other);
-  return other.kind === 'object' && isSameObject(one, other);
+export function jsonEquals(a: Json, b: Json): boolean {
+  if (!isContainer(a) || !isContainer(b)) return a === b;
+  if (a.kind === 'array') return b.kind === 'array' && arraysEqual(a, b);
+  return b.kind === 'object' && objectsEqual(a, b);
 }
 
-function isSameArray(one: JsonArray, other: JsonArray): boolean {
-  if (one.length !== other.length) return false;
+function arraysEqual(a: JsonArray, b: JsonArray): boolean {
+  if (a.length !== b.length) return false;
   let index = 0;
-  for (const item of one.slice(0, one.length)) if (!isSame(item, other.at(index++))) return false;
+  for (const item of a.slice(0, a.length)) if (!jsonEquals(item, b.at(index++))) return false;
   return true;
 }
 
-function isSameObject(one: JsonObject, other: JsonObject): boolean {
-  if (one.size !== other.size) return false;
-  for (const [name, value] of one.members()) {
-    const counterpart = other.get(name);
-    if (counterpart === undefined || !isSame(value, counterpart)) return false;
+function objectsEqual(a: JsonObject, b: JsonObject): boolean {
+  if (a.size !== b.size) return false;
+  for (const [name, value] of a.members()) {
+    const counterpart = b.get(name);
+    if (counterpart === undefined || !jsonEquals(value, counterpart)) return false;
   }
   return true;
 }
 
 /** How many arrays and objects lie in each other; 0 for what is neither. */
-export function depthOf(value: Json): number {
+export function nestingDepth(value: Json): number {
   if (!isContainer(value)) return 0;
   let deepest = 0;
-  for (const child of childrenOf(value)) deepest = Math.max(deepest, depthOf(child));
+  for (const child of childrenOf(value)) deepest = Math.max(deepest, nestingDepth(child));
   return deepest + 1;
 }
 
@@ -198,10 +198,10 @@ export function* childrenOf(container: Container): Iterable<Json> {
 }
 
 /** A value that shares nothing with the one it is made from. */
-export function copyOf(value: Json): Json {
+export function deepCopy(value: Json): Json {
   if (!isContainer(value)) return value;
-  if (value.kind === 'array') return new PlainArray([...value.slice(0, value.length)].map(copyOf));
+  if (value.kind === 'array') return new PlainArray([...value.slice(0, value.length)].map(deepCopy));
   const map = new Map<string, Json>();
-  for (const [name, member] of value.members()) map.set(name, copyOf(member));
+  for (const [name, member] of value.members()) map.set(name, deepCopy(member));
   return new PlainObject(map);
 }

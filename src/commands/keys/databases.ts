@@ -5,38 +5,46 @@
  * (node/clients/cross-database.ts), and the command runs as a unit over the slots of both.
  */
 import { integer, OK } from '../../resp/reply.js';
-import type { CopyInto, Txn } from '../../slot/model/txn.js';
-import { integerArgument, isWord } from '../core/arguments.js';
-import { traits } from '../core/command-flags.js';
-import { type Args, CommandError, type WriteRow } from '../core/command-spec.js';
+import type { CopyIntoOptions, Txn } from '../../slot/model/txn.js';
+import { integerArgument, isKeyword } from '../core/arguments.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import { type Args, CommandError, type WriteCommand } from '../core/command-spec.js';
 import { keyAt, keys } from '../core/key-specs.js';
 
 /** The place of COPY's argument that names another database; undefined: none does. */
-export function copyDatabaseAt(args: Args): number | undefined {
-  const at = args.findLastIndex((word, i) => i >= COPY_OPTIONS_FROM && isWord(word, 'db'));
+export function copyDatabaseIndex(args: Args): number | undefined {
+  const at = args.findLastIndex((arg, i) => i >= COPY_OPTIONS_INDEX && isKeyword(arg, 'db'));
   return at < 0 ? undefined : at + 1;
 }
 
-export const COPY_OPTIONS_FROM = 3;
-const MOVE_DATABASE_AT = 2;
+export const COPY_OPTIONS_INDEX = 3;
+const MOVE_DATABASE_INDEX = 2;
 
 /** The key that the command makes in another table, where `args` name that by its id. */
-export function keyElsewhere(args: Args): { readonly tableId: number; readonly key: Buffer } | undefined {
-  const isCopy = isWord(args[0]!, 'copy');
-  if (!isCopy && !isWord(args[0]!, 'move')) return undefined;
-  const at = isCopy ? copyDatabaseAt(args) : MOVE_DATABASE_AT;
+export function keyInOtherDatabase(
+  args: Args,
+): { readonly tableId: number; readonly key: Buffer } | undefined {
+  const isCopy = isKeyword(args[0]!, 'copy');
+  if (!isCopy && !isKeyword(args[0]!, 'move')) return undefined;
+  const at = isCopy ? copyDatabaseIndex(args) : MOVE_DATABASE_INDEX;
   return at === undefined ? undefined : { tableId: Number(args[at]!), key: args[isCopy ? 2 : 1]! };
 }
 
 /** `database`: the id of its table. */
-export function copyInto(txn: Txn, database: Buffer, from: Buffer, to: Buffer, how: CopyInto): boolean {
-  if (txn.copyInto === undefined) throw new CommandError(ONE_DATABASE);
-  return txn.copyInto(Number(integerArgument(database)), from, to, how);
+export function copyToDatabase(
+  txn: Txn,
+  database: Buffer,
+  from: Buffer,
+  to: Buffer,
+  options: CopyIntoOptions,
+): boolean {
+  if (txn.copyInto === undefined) throw new CommandError(CROSS_DATABASE_SCRIPT);
+  return txn.copyInto(Number(integerArgument(database)), from, to, options);
 }
 
 /** To scripts: what they call runs where they do. */
-export const ONE_DATABASE = 'ERR a script stays in its own database';
-const NO_SWAP = 'ERR SWAPDB is not supported: databases have logs of their own';
+export const CROSS_DATABASE_SCRIPT = 'ERR a script stays in its own database';
+const SWAPDB_UNSUPPORTED = 'ERR SWAPDB is not supported: databases have logs of their own';
 
 const move = {
   name: 'move',
@@ -46,18 +54,18 @@ const move = {
   group: 'generic',
   complexity: 'O(1)',
   arity: 3,
-  ...traits('keyspace', ['write', 'fast']),
+  ...flagsAndCategories('keyspace', ['write', 'fast']),
   keys: keys(keyAt(1, 'RW', 'access', 'update')),
-  otherDatabase: { at: () => MOVE_DATABASE_AT, isOption: false },
+  otherDatabase: { at: () => MOVE_DATABASE_INDEX, isOptional: false },
   validate(args: Args) {
     integerArgument(args[2]!);
   },
   write(txn, [, key, database]) {
-    const isMoved = copyInto(txn, database!, key!, key!, { mayReplace: false, event: 'move_to' });
+    const isMoved = copyToDatabase(txn, database!, key!, key!, { mayReplace: false, event: 'move_to' });
     if (isMoved) txn.delete(key!);
     return integer(isMoved ? 1 : 0);
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 const swapdb = {
   name: 'swapdb',
@@ -67,15 +75,15 @@ const swapdb = {
   group: 'server',
   complexity: 'O(1)',
   arity: 3,
-  ...traits(['keyspace', 'dangerous'], ['write', 'fast']),
+  ...flagsAndCategories(['keyspace', 'dangerous'], ['write', 'fast']),
   policy: { request: 'all_shards', response: 'all_succeeded' },
   validate(args: Args) {
     const first = integerArgument(args[1]!, 'ERR invalid first DB index');
     const second = integerArgument(args[2]!, 'ERR invalid second DB index');
-    if (first !== second) throw new CommandError(NO_SWAP);
+    if (first !== second) throw new CommandError(SWAPDB_UNSUPPORTED);
   },
   // With itself.
   write: () => OK,
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
-export const databaseRows = [move, swapdb] as const;
+export const databaseCommands = [move, swapdb] as const;

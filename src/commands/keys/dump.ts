@@ -3,29 +3,29 @@
  *
  * Nothing is evicted here, so IDLETIME and FREQ are checked and forgotten.
  */
-import { VALUES_LEVEL } from '../../cluster/features.js';
-import { openPayload, type Payload, sealPayload } from '../../rdb/dump-payload.js';
+import { NEW_DUMP_FORMATS_LEVEL } from '../../cluster/features.js';
+import { type DumpPayload, decodeDumpPayload, encodeDumpPayload } from '../../rdb/dump-payload.js';
 import { Input, MalformedValue, ShortInput, ValueTooLarge } from '../../rdb/input.js';
 import { ElementReader } from '../../rdb/module-element-reader.js';
-import { countAbout, readValue } from '../../rdb/read-value.js';
-import { type Field, LATEST_FIELD_MS, type Part, type Value } from '../../rdb/value.js';
+import { estimateElementCount, readValue } from '../../rdb/read-value.js';
+import { FIELD_EXPIRY_MS_MAX, type Field, type Value, type ValuePart } from '../../rdb/value.js';
 import { writeValue } from '../../rdb/write-value.js';
 import { bulk, NULL, OK } from '../../resp/reply.js';
-import { scoreOfSortKey, sortKeyOf } from '../../slot/model/key-encoding.js';
+import { decodeSortableScore, encodeSortableScore } from '../../slot/model/key-encoding.js';
 import type { EditableFields, Fields, KeyRecord, Pair, Txn, View } from '../../slot/model/txn.js';
-import { isDue, putLive, withExpiry } from '../../slot/state/keyspace.js';
+import { hasExpired, putUnlessExpired, withExpiry } from '../../slot/state/keyspace.js';
 import type { ModuleKind } from '../../util/module-kinds.js';
-import { mapped } from '../collections/collection.js';
-import { integerArgument, isWord } from '../core/arguments.js';
-import { traits } from '../core/command-flags.js';
-import { type Args, CommandError, type ReadRow, type WriteRow } from '../core/command-spec.js';
+import { mapIterable } from '../collections/collection.js';
+import { integerArgument, isKeyword } from '../core/arguments.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import { type Args, CommandError, type ReadCommand, type WriteCommand } from '../core/command-spec.js';
 import { syntaxError } from '../core/errors.js';
-import { followsRedis74 } from '../core/feature-levels.js';
+import { usesRedis74Behavior } from '../core/feature-levels.js';
 import { READ_KEY, REPLACE_KEY } from '../core/key-specs.js';
 import { moduleTypes } from '../core/module-types.js';
-import { storeStream, streamValue } from '../streams/serialization.js';
-import { checkValueLength, wholeString } from '../strings/value.js';
-import { expireAt, MILLISECONDS, MILLISECONDS_AT } from './expire-time.js';
+import { storeStream, streamToRdbValue } from '../streams/serialization.js';
+import { checkValueLength, stringRecordBytes } from '../strings/value.js';
+import { MILLISECONDS, MILLISECONDS_AT, parseExpireAt } from './expire-time.js';
 
 /** What a restored value may take in memory: as much as one request. Packed bytes may unpack to eighty times their length. */
 const RESTORED_BYTES_MAX = 128 * 1024 * 1024;
@@ -40,54 +40,54 @@ const dump = {
   group: 'generic',
   complexity: 'O(N) where N is the size of the value.',
   arity: 2,
-  ...traits('keyspace', ['readonly']),
+  ...flagsAndCategories('keyspace', ['readonly']),
   keys: READ_KEY,
   read(view, args, ctx) {
     const record = view.get(args[1]!);
     if (record === undefined) return NULL;
-    const latestFieldMs = followsRedis74(ctx) ? LATEST_FIELD_MS : Number.POSITIVE_INFINITY;
-    return bulk(sealPayload(writeValue(valueAt(view, args[1]!, record, latestFieldMs))));
+    const latestFieldMs = usesRedis74Behavior(ctx) ? FIELD_EXPIRY_MS_MAX : Number.POSITIVE_INFINITY;
+    return bulk(encodeDumpPayload(writeValue(toRdbValue(view, args[1]!, record, latestFieldMs))));
   },
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 /** Field expiries are capped at `latestFieldMs`, because Redis rejects a whole value or file with a much later one. */
-function valueAt(view: View, key: Buffer, record: KeyRecord, latestFieldMs: number): Value {
+function toRdbValue(view: View, key: Buffer, record: KeyRecord, latestFieldMs: number): Value {
   switch (record.kind) {
     case 'string':
-      return { kind: 'string', bytes: wholeString(view, key, record) };
+      return { kind: 'string', bytes: stringRecordBytes(view, key, record) };
     case 'list': {
       const items = view.items(key);
-      return { kind: 'list', count: items.count, elements: items.from(0, 'up', items.count) };
+      return { kind: 'list', count: items.count, elements: items.iterateFrom(0, 'up', items.count) };
     }
     case 'set': {
       const members = view.fields(key);
-      return { kind: 'set', count: members.count, elements: mapped(members.all(), (pair) => pair.key) };
+      return { kind: 'set', count: members.count, elements: mapIterable(members.all(), (pair) => pair.key) };
     }
     case 'hash': {
       const fields = view.fields(key);
-      const { count, nextDeathMs } = fields;
-      if (nextDeathMs === undefined) return { kind: 'hash', count, fields: fields.all() };
-      const firstDeathMs = Math.min(nextDeathMs, latestFieldMs);
-      return { kind: 'hash', count, firstDeathMs, fields: withExpiries(fields, latestFieldMs) };
+      const { count, nextExpiryMs } = fields;
+      if (nextExpiryMs === undefined) return { kind: 'hash', count, fields: fields.all() };
+      const firstExpiryMs = Math.min(nextExpiryMs, latestFieldMs);
+      return { kind: 'hash', count, firstExpiryMs, fields: withExpiries(fields, latestFieldMs) };
     }
     case 'zset': {
       const { members } = view.sorted(key);
-      const scored = mapped(members.all(), ({ key: member, value }) => ({
+      const scored = mapIterable(members.all(), ({ key: member, value }) => ({
         member,
-        score: scoreOfSortKey(value),
+        score: decodeSortableScore(value),
       }));
       return { kind: 'zset', count: members.count, members: scored };
     }
     case 'stream':
-      return streamValue(view.stream(key));
+      return streamToRdbValue(view.stream(key));
     default:
       return moduleValue(view, key, record.kind);
   }
 }
 
 function moduleValue(view: View, key: Buffer, module: ModuleKind): Value {
-  const { version, elementsOf } = moduleTypes[module];
-  return { kind: 'module', module, version, elements: elementsOf(view, key) };
+  const { version, serialize } = moduleTypes[module];
+  return { kind: 'module', module, version, elements: serialize(view, key) };
 }
 
 function withExpiries(fields: Fields, latestMs: number): Field[] {
@@ -98,28 +98,28 @@ function withExpiries(fields: Fields, latestMs: number): Field[] {
   );
 }
 
-type ModulePart = Extract<Part, { kind: 'module' }>;
+type ModulePart = Extract<ValuePart, { kind: 'module' }>;
 
-interface Options {
+interface RestoreOptions {
   readonly replace: boolean;
   readonly absolute: boolean;
 }
 
-function optionsOf(args: Args): Options {
+function parseRestoreOptions(args: Args): RestoreOptions {
   let replace = false;
   let absolute = false;
-  let counted: 'idletime' | 'freq' | undefined;
+  let evictionOption: 'idletime' | 'freq' | undefined;
   for (let at = 4; at < args.length; at++) {
-    const word = args[at]!;
+    const arg = args[at]!;
     const next = args[at + 1];
-    if (isWord(word, 'replace')) replace = true;
-    else if (isWord(word, 'absttl')) absolute = true;
-    else if (isWord(word, 'idletime') && next !== undefined && counted !== 'freq') {
-      counted = 'idletime';
+    if (isKeyword(arg, 'replace')) replace = true;
+    else if (isKeyword(arg, 'absttl')) absolute = true;
+    else if (isKeyword(arg, 'idletime') && next !== undefined && evictionOption !== 'freq') {
+      evictionOption = 'idletime';
       if (integerArgument(next) < 0) throw new CommandError('ERR Invalid IDLETIME value, must be >= 0');
       at++;
-    } else if (isWord(word, 'freq') && next !== undefined && counted !== 'idletime') {
-      counted = 'freq';
+    } else if (isKeyword(arg, 'freq') && next !== undefined && evictionOption !== 'idletime') {
+      evictionOption = 'freq';
       const frequency = integerArgument(next);
       if (frequency < 0 || frequency > 255) {
         throw new CommandError('ERR Invalid FREQ value, must be >= 0 and <= 255');
@@ -138,49 +138,49 @@ const restore = {
   group: 'generic',
   complexity: 'O(N*log(N)) where N is the size of the value.',
   arity: -4,
-  ...traits(['keyspace', 'dangerous'], ['write', 'denyoom']),
+  ...flagsAndCategories(['keyspace', 'dangerous'], ['write', 'denyoom']),
   keys: REPLACE_KEY,
-  validate: (args: Args) => void optionsOf(args),
-  weight: (args: Args) => countAbout(args[3]!),
-  write(txn, args, { nowMs, rules }) {
+  validate: (args: Args) => void parseRestoreOptions(args),
+  weight: (args: Args) => estimateElementCount(args[3]!),
+  write(txn, args, { nowMs, featureLevel }) {
     const key = args[1]!;
-    const { replace, absolute } = optionsOf(args);
+    const { replace, absolute } = parseRestoreOptions(args);
     if (!replace && txn.get(key) !== undefined) {
       throw new CommandError('BUSYKEY Target key name already exists.');
     }
-    const expireAtMs = expiryOf(args[2]!, absolute, nowMs);
-    const payload = openPayload(args[3]!);
+    const expireAtMs = parseExpiry(args[2]!, absolute, nowMs);
+    const payload = decodeDumpPayload(args[3]!);
     if (payload === undefined) throw new CommandError('ERR DUMP payload version or checksum are wrong');
-    const parts = partsOf(payload, rules < VALUES_LEVEL);
+    const parts = decodeParts(payload, featureLevel < NEW_DUMP_FORMATS_LEVEL);
     txn.delete(key);
-    store(txn, key, parts, nowMs, rules);
+    storeValue(txn, key, parts, nowMs, featureLevel);
     const record = expireAtMs === undefined ? undefined : txn.get(key);
-    if (record !== undefined) putLive(txn, key, withExpiry(record, expireAtMs), nowMs);
+    if (record !== undefined) putUnlessExpired(txn, key, withExpiry(record, expireAtMs), nowMs);
     return OK;
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
-function expiryOf(ttl: Buffer, absolute: boolean, nowMs: number): number | undefined {
+function parseExpiry(ttl: Buffer, absolute: boolean, nowMs: number): number | undefined {
   const value = integerArgument(ttl);
   if (value < 0) throw new CommandError('ERR Invalid TTL value, must be >= 0');
   if (value === 0) return undefined;
-  return expireAt(ttl, absolute ? MILLISECONDS_AT : MILLISECONDS, nowMs, 'restore');
+  return parseExpireAt(ttl, absolute ? MILLISECONDS_AT : MILLISECONDS, nowMs, 'restore');
 }
 
 /** All of them: elements that go into a collection together cost a fraction of what they cost one after the other. */
-function partsOf({ value, isValkeys }: Payload, asBefore: boolean): Part[] {
-  const input = new Input(value, { bytes: RESTORED_BYTES_MAX }, asBefore);
-  const parts: Part[] = [];
+function decodeParts({ value, isValkey }: DumpPayload, useLegacyRules: boolean): ValuePart[] {
+  const input = new Input(value, { bytes: RESTORED_BYTES_MAX }, useLegacyRules);
+  const parts: ValuePart[] = [];
   try {
-    const next = readValue(input, isValkeys);
+    const next = readValue(input, isValkey);
     for (let part = next(); part !== undefined; part = next()) parts.push(part);
-  } catch (thrown) {
-    if (thrown instanceof ValueTooLarge) {
+  } catch (error) {
+    if (error instanceof ValueTooLarge) {
       throw new CommandError('ERR the value is larger than one request may make it');
     }
-    throw thrown instanceof MalformedValue || thrown instanceof ShortInput ? badFormat() : thrown;
+    throw error instanceof MalformedValue || error instanceof ShortInput ? badFormat() : error;
   }
-  if (input.left > 0 || parts.length === 0) throw badFormat();
+  if (input.remaining > 0 || parts.length === 0) throw badFormat();
   return parts;
 }
 
@@ -188,16 +188,27 @@ function badFormat(): CommandError {
   return new CommandError('ERR Bad data format');
 }
 
-function storeModule(txn: Txn, key: Buffer, { module, version }: ModulePart, parts: readonly Part[]): void {
+function storeModule(
+  txn: Txn,
+  key: Buffer,
+  { module, version }: ModulePart,
+  parts: readonly ValuePart[],
+): void {
   const elements = parts.flatMap((part) => (part.kind === 'module' ? part.elements : []));
   try {
     moduleTypes[module].restore(txn, key, new ElementReader(elements), version);
-  } catch (thrown) {
-    throw thrown instanceof MalformedValue ? badFormat() : thrown;
+  } catch (error) {
+    throw error instanceof MalformedValue ? badFormat() : error;
   }
 }
 
-function store(txn: Txn, key: Buffer, parts: readonly Part[], nowMs: number, rules: number): void {
+function storeValue(
+  txn: Txn,
+  key: Buffer,
+  parts: readonly ValuePart[],
+  nowMs: number,
+  featureLevel: number,
+): void {
   const [first] = parts;
   if (first!.kind === 'string') {
     checkValueLength(first!.bytes.length);
@@ -205,33 +216,32 @@ function store(txn: Txn, key: Buffer, parts: readonly Part[], nowMs: number, rul
     return;
   }
   if (first!.kind === 'stream') {
-    if (!storeStream(txn, key, parts, nowMs, rules)) throw badFormat();
+    if (!storeStream(txn, key, parts, nowMs, featureLevel)) throw badFormat();
     return;
   }
   if (first!.kind === 'module') return storeModule(txn, key, first!, parts);
-  const pairs = parts.flatMap(pairsOf);
+  const pairs = parts.flatMap(toPairs);
   if (addAll(txn, key, first!.kind, pairs) !== pairs.length) throw badFormat();
   if (first!.kind === 'hash') expireFields(txn.editFields(key, 'hash'), parts, nowMs);
 }
 
 /** Those whose time has come go at once, and the key with the last one. */
-function expireFields(hash: EditableFields, parts: readonly Part[], nowMs: number): void {
-  const mortal = parts
+function expireFields(hash: EditableFields, parts: readonly ValuePart[], nowMs: number): void {
+  const volatile = parts
     .flatMap((part) => (part.kind === 'hash' ? part.fields : []))
     .filter(({ expireAtMs }) => expireAtMs !== undefined);
-  const [dead, living] = [true, false].map((isDead) =>
-    mortal.filter(({ expireAtMs }) => isDue(expireAtMs, nowMs) === isDead),
+  const [expired, live] = [true, false].map((isExpired) =>
+    volatile.filter(({ expireAtMs }) => hasExpired(expireAtMs, nowMs) === isExpired),
   );
-  if (living!.length > 0)
-    hash.expire(living!.map(({ key, expireAtMs }) => ({ name: key, atMs: expireAtMs })));
-  if (dead!.length > 0) hash.deleteAll(dead!.map(({ key }) => key));
+  if (live!.length > 0) hash.expire(live!.map(({ key, expireAtMs }) => ({ name: key, atMs: expireAtMs })));
+  if (expired!.length > 0) hash.deleteAll(expired!.map(({ key }) => key));
 }
 
 /** How many elements are there afterwards: fewer than came where one came twice. */
 function addAll(
   txn: Txn,
   key: Buffer,
-  kind: Exclude<Part['kind'], 'module' | 'string' | 'stream'>,
+  kind: Exclude<ValuePart['kind'], 'module' | 'string' | 'stream'>,
   pairs: readonly Pair[],
 ): number {
   switch (kind) {
@@ -248,7 +258,7 @@ function addAll(
   }
 }
 
-function pairsOf(part: Part): readonly Pair[] {
+function toPairs(part: ValuePart): readonly Pair[] {
   switch (part.kind) {
     case 'module':
     case 'string':
@@ -257,7 +267,7 @@ function pairsOf(part: Part): readonly Pair[] {
     case 'hash':
       return part.fields;
     case 'zset':
-      return part.members.map(({ member, score }) => ({ key: member, value: sortKeyOf(score) }));
+      return part.members.map(({ member, score }) => ({ key: member, value: encodeSortableScore(score) }));
     default:
       return part.elements.map((element) => ({ key: element, value: EMPTY }));
   }
@@ -270,7 +280,7 @@ const restoreAsking = {
   since: '3.0.0',
   level: 2,
   group: 'server',
-  ...traits(['keyspace', 'dangerous'], ['write', 'denyoom', 'asking']),
-} as const satisfies WriteRow;
+  ...flagsAndCategories(['keyspace', 'dangerous'], ['write', 'denyoom', 'asking']),
+} as const satisfies WriteCommand;
 
-export const dumpRows = [dump, restore, restoreAsking] as const;
+export const dumpCommands = [dump, restore, restoreAsking] as const;

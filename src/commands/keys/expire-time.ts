@@ -22,23 +22,27 @@ export const MILLISECONDS_AT: TimeUnit = { scale: 1, from: 'epoch' };
  * The moment that `bytes` name, in milliseconds since the epoch; anything from long past to the bound.
  * With `nowMs` 0 it answers what is wrong at any time, which is what a gate without a clock can know.
  */
-export function expireAt(bytes: Buffer, unit: TimeUnit, nowMs: number, command: string): number {
-  const at = momentOf(integerArgument(bytes), unit, nowMs);
-  if (at === undefined) throw invalidExpireTime(command);
-  return at;
+export function parseExpireAt(bytes: Buffer, unit: TimeUnit, nowMs: number, command: string): number {
+  const expireAtMs = toEpochMs(integerArgument(bytes), unit, nowMs);
+  if (expireAtMs === undefined) throw invalidExpireTime(command);
+  return expireAtMs;
 }
 
 /** As SET and GETEX want it: only a positive time is valid. */
-export function positiveExpireAt(bytes: Buffer, unit: TimeUnit, nowMs: number, command: string): number {
+export function parsePositiveExpireAt(bytes: Buffer, unit: TimeUnit, nowMs: number, command: string): number {
   if (integerArgument(bytes) <= 0) throw invalidExpireTime(command);
-  return expireAt(bytes, unit, nowMs, command);
+  return parseExpireAt(bytes, unit, nowMs, command);
 }
 
-function momentOf(value: Integer, unit: TimeUnit, nowMs: number): number | undefined {
+function toEpochMs(value: Integer, unit: TimeUnit, nowMs: number): number | undefined {
   const baseMs = unit.from === 'now' ? nowMs : 0;
-  const quick = Number(value) * unit.scale + baseMs;
-  if (typeof value === 'number' && Number.isSafeInteger(value * unit.scale) && Number.isSafeInteger(quick)) {
-    return quick;
+  const approximate = Number(value) * unit.scale + baseMs;
+  if (
+    typeof value === 'number' &&
+    Number.isSafeInteger(value * unit.scale) &&
+    Number.isSafeInteger(approximate)
+  ) {
+    return approximate;
   }
   const scaled = BigInt(value) * BigInt(unit.scale);
   if (scaled > INT64_MAX || scaled < INT64_MIN) return undefined;

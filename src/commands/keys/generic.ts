@@ -8,12 +8,12 @@
 import { integer, OK, type Reply, simple } from '../../resp/reply.js';
 import type { Txn, View } from '../../slot/model/txn.js';
 import { typeName } from '../../slot/state/keyspace.js';
-import { integerArgument, isWord } from '../core/arguments.js';
-import { traits } from '../core/command-flags.js';
-import { type Args, CommandError, type ReadRow, type WriteRow } from '../core/command-spec.js';
+import { integerArgument, isKeyword } from '../core/arguments.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import { type Args, CommandError, type ReadCommand, type WriteCommand } from '../core/command-spec.js';
 import { SAME_OBJECTS, syntaxError } from '../core/errors.js';
-import { keyAt, keys as keySpecs, keysFrom, SEEN_KEY } from '../core/key-specs.js';
-import { COPY_OPTIONS_FROM, copyDatabaseAt, copyInto } from './databases.js';
+import { INSPECT_KEY, keyAt, keys as keySpecs, keysFrom } from '../core/key-specs.js';
+import { COPY_OPTIONS_INDEX, copyDatabaseIndex, copyToDatabase } from './databases.js';
 
 const SUM = { request: 'multi_shard', response: 'agg_sum' } as const;
 
@@ -25,11 +25,11 @@ const del = {
   group: 'generic',
   complexity: 'O(N) where N is the number of keys that will be removed.',
   arity: -2,
-  ...traits('keyspace', ['write']),
+  ...flagsAndCategories('keyspace', ['write']),
   keys: keySpecs(keysFrom(1, 'RM', 'delete')),
   policy: SUM,
   write: deleteKeys,
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 const unlink = {
   ...del,
@@ -37,8 +37,8 @@ const unlink = {
   summary: 'Deletes one or more keys; their memory is reclaimed in the background.',
   since: '4.0.0',
   level: 1,
-  ...traits('keyspace', ['write', 'fast']),
-} as const satisfies WriteRow;
+  ...flagsAndCategories('keyspace', ['write', 'fast']),
+} as const satisfies WriteCommand;
 
 function deleteKeys(txn: Txn, args: Args): Reply {
   const keys = args.slice(1);
@@ -54,11 +54,11 @@ const exists = {
   group: 'generic',
   complexity: 'O(N) where N is the number of keys to check.',
   arity: -2,
-  ...traits('keyspace', ['readonly', 'fast']),
+  ...flagsAndCategories('keyspace', ['readonly', 'fast']),
   keys: keySpecs(keysFrom(1, 'RO')),
   policy: SUM,
   read: countKeys,
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 const touch = {
   ...exists,
@@ -66,7 +66,7 @@ const touch = {
   summary: 'Returns the number of existing keys out of those specified.',
   since: '3.2.1',
   level: 1,
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 /** A key named twice counts twice, as in Redis. */
 function countKeys(view: View, args: Args): Reply {
@@ -75,9 +75,9 @@ function countKeys(view: View, args: Args): Reply {
   return integer(countWhere(keys, (key) => view.get(key) !== undefined));
 }
 
-function countWhere(keys: readonly Buffer[], holds: (key: Buffer) => boolean): number {
+function countWhere(keys: readonly Buffer[], predicate: (key: Buffer) => boolean): number {
   let count = 0;
-  for (const key of keys) if (holds(key)) count++;
+  for (const key of keys) if (predicate(key)) count++;
   return count;
 }
 
@@ -89,10 +89,10 @@ const type = {
   group: 'generic',
   complexity: 'O(1)',
   arity: 2,
-  ...traits('keyspace', ['readonly', 'fast']),
-  keys: SEEN_KEY,
+  ...flagsAndCategories('keyspace', ['readonly', 'fast']),
+  keys: INSPECT_KEY,
   read: (view, args) => simple(typeName(view.get(args[1]!))),
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 const rename = {
   name: 'rename',
@@ -102,13 +102,13 @@ const rename = {
   group: 'generic',
   complexity: 'O(1)',
   arity: 3,
-  ...traits('keyspace', ['write']),
+  ...flagsAndCategories('keyspace', ['write']),
   keys: keySpecs(keyAt(1, 'RW', 'access', 'delete'), keyAt(2, 'OW', 'update')),
   write(txn, args) {
     moveKey(txn, args, true);
     return OK;
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 const renamenx = {
   name: 'renamenx',
@@ -118,10 +118,10 @@ const renamenx = {
   group: 'generic',
   complexity: 'O(1)',
   arity: 3,
-  ...traits('keyspace', ['write', 'fast']),
+  ...flagsAndCategories('keyspace', ['write', 'fast']),
   keys: keySpecs(keyAt(1, 'RW', 'access', 'delete'), keyAt(2, 'OW', 'insert')),
   write: (txn, args) => integer(moveKey(txn, args, false) ? 1 : 0),
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 /** The expiry moves with the value. False where the destination is there and may not be replaced. */
 function moveKey(txn: Txn, args: Args, replace: boolean): boolean {
@@ -146,35 +146,35 @@ const copy = {
   complexity:
     'O(N) worst case for collections, where N is the number of nested items. O(1) for string values.',
   arity: -3,
-  ...traits('keyspace', ['write', 'denyoom']),
+  ...flagsAndCategories('keyspace', ['write', 'denyoom']),
   keys: keySpecs(keyAt(1, 'RO', 'access'), keyAt(2, 'OW', 'update')),
-  otherDatabase: { at: copyDatabaseAt, isOption: true },
+  otherDatabase: { at: copyDatabaseIndex, isOptional: true },
   validate: (args: Args) => void mayReplace(args),
   write(txn, args) {
     const replace = mayReplace(args);
-    const databaseAt = copyDatabaseAt(args);
+    const databaseAt = copyDatabaseIndex(args);
     if (databaseAt !== undefined) {
-      const how = { mayReplace: replace, event: 'copy_to' };
-      return integer(copyInto(txn, args[databaseAt]!, args[1]!, args[2]!, how) ? 1 : 0);
+      const options = { mayReplace: replace, event: 'copy_to' };
+      return integer(copyToDatabase(txn, args[databaseAt]!, args[1]!, args[2]!, options) ? 1 : 0);
     }
     txn.prefetch([args[1]!, args[2]!]);
     if (!replace && txn.get(args[2]!) !== undefined) return integer(0);
     return integer(txn.copy(args[1]!, args[2]!) ? 1 : 0);
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 /** COPY's options. */
 function mayReplace(args: Args): boolean {
   let replace = false;
-  let isElsewhere = false;
-  for (let at = COPY_OPTIONS_FROM; at < args.length; at++) {
-    if (isWord(args[at]!, 'replace')) replace = true;
-    else if (isWord(args[at]!, 'db') && at + 1 < args.length) {
+  let hasDatabase = false;
+  for (let at = COPY_OPTIONS_INDEX; at < args.length; at++) {
+    if (isKeyword(args[at]!, 'replace')) replace = true;
+    else if (isKeyword(args[at]!, 'db') && at + 1 < args.length) {
       integerArgument(args[++at]!);
-      isElsewhere = true;
+      hasDatabase = true;
     } else throw syntaxError();
   }
-  if (!isElsewhere && args[1]!.equals(args[2]!)) throw new CommandError(SAME_OBJECTS);
+  if (!hasDatabase && args[1]!.equals(args[2]!)) throw new CommandError(SAME_OBJECTS);
   return replace;
 }
 
@@ -186,11 +186,11 @@ const dbsize = {
   group: 'server',
   complexity: 'O(1) for each slot of the table.',
   arity: 1,
-  ...traits('keyspace', ['readonly', 'fast']),
+  ...flagsAndCategories('keyspace', ['readonly', 'fast']),
   policy: { request: 'all_shards', response: 'agg_sum' },
-  holdsNext: true,
+  pausesPipeline: true,
   read: (view) => integer(view.size()),
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 const flushdb = {
   name: 'flushdb',
@@ -200,25 +200,25 @@ const flushdb = {
   group: 'server',
   complexity: 'O(1) for each slot of the table; storage is reclaimed in the background.',
   arity: -1,
-  ...traits(['keyspace', 'dangerous'], ['write']),
+  ...flagsAndCategories(['keyspace', 'dangerous'], ['write']),
   policy: { request: 'all_shards', response: 'all_succeeded' },
   validate(args: Args) {
     const [, mode] = args;
     if (args.length > 2) throw syntaxError();
-    if (mode !== undefined && !isWord(mode, 'async') && !isWord(mode, 'sync')) throw syntaxError();
+    if (mode !== undefined && !isKeyword(mode, 'async') && !isKeyword(mode, 'sync')) throw syntaxError();
   },
   write(txn) {
     txn.clear();
     return OK;
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 const flushall = {
   ...flushdb,
   name: 'flushall',
   summary: 'Removes all keys from all numbered databases; from a table that has a name, its own.',
-  way: 'databases',
-} as const satisfies WriteRow;
+  routing: 'databases',
+} as const satisfies WriteCommand;
 
-export const genericRows = [del, unlink, exists, touch, type, rename, renamenx, copy] as const;
-export const tableRows = [dbsize, flushdb, flushall] as const;
+export const genericCommands = [del, unlink, exists, touch, type, rename, renamenx, copy] as const;
+export const tableCommands = [dbsize, flushdb, flushall] as const;

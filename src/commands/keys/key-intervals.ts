@@ -3,62 +3,65 @@
  */
 
 import { ALL_NAMES, type Interval } from '../../slot/model/position.js';
-import { packed } from '../../util/bytes.js';
+import { toLatin1 } from '../../util/bytes.js';
 import { CommandError } from '../core/command-spec.js';
-import { literalStart } from '../util/glob.js';
+import { literalPrefix } from '../util/glob.js';
 
-const [INCLUDED, NOT_INCLUDED, LOWEST, HIGHEST] = ['[', '(', '-', '+'];
+const [INCLUDED, EXCLUDED, LOWEST, HIGHEST] = ['[', '(', '-', '+'];
 
 /** Names that may match: those with the pattern's beginning, as far as that is no wildcard. */
-export function namesLike(pattern: Buffer | undefined): Interval {
-  return namesWith(pattern === undefined ? '' : packed(literalStart(pattern)));
+export function intervalForPattern(pattern: Buffer | undefined): Interval {
+  return intervalForPrefix(pattern === undefined ? '' : toLatin1(literalPrefix(pattern)));
 }
 
 /** Those that begin so. */
-export function namesWith(start: string): Interval {
-  return { from: start, to: behindAllWith(start) };
+export function intervalForPrefix(prefix: string): Interval {
+  return { from: prefix, to: prefixEnd(prefix) };
 }
 
 /** From one bound to another, both as for ZRANGE BYLEX: `[name` with it, `(name` without it, `-` and `+` for the ends. */
-export function namesBetween(low: Buffer, high: Buffer): Interval {
-  return { from: edgeOf(low, NOT_INCLUDED!), to: edgeOf(high, INCLUDED!) };
+export function parseInterval(low: Buffer, high: Buffer): Interval {
+  return { from: parseBound(low, EXCLUDED!), to: parseBound(high, INCLUDED!) };
 }
 
 /** As bounds that mean the same. */
-export function boundsOf({ from, to }: Interval): readonly [low: Buffer, high: Buffer] {
-  return [fromName(from as string), to === ALL_NAMES.to ? Buffer.from(HIGHEST!) : upToName(to as string)];
+export function encodeBounds({ from, to }: Interval): readonly [low: Buffer, high: Buffer] {
+  return [
+    inclusiveBound(from as string),
+    to === ALL_NAMES.to ? Buffer.from(HIGHEST!) : exclusiveBound(to as string),
+  ];
 }
 
 /** `behind`: how a bound begins that lies just behind its name. */
-function edgeOf(bound: Buffer, behind: string): string {
-  const word = packed(bound);
-  if (word === LOWEST) return ALL_NAMES.from as string;
-  if (word === HIGHEST) return ALL_NAMES.to as string;
-  if (word[0] !== INCLUDED && word[0] !== NOT_INCLUDED)
+function parseBound(bound: Buffer, afterMarker: string): string {
+  const text = toLatin1(bound);
+  if (text === LOWEST) return ALL_NAMES.from as string;
+  if (text === HIGHEST) return ALL_NAMES.to as string;
+  if (text[0] !== INCLUDED && text[0] !== EXCLUDED)
     throw new CommandError('ERR min or max not valid string range item');
-  return word[0] === behind ? justBehind(word.slice(1)) : word.slice(1);
+  return text[0] === afterMarker ? successor(text.slice(1)) : text.slice(1);
 }
 
 /** The name that comes next in any case. */
-function justBehind(name: string): string {
+function successor(name: string): string {
   return `${name}\0`;
 }
 
 /** `[name`: from there on. */
-export function fromName(name: string): Buffer {
+export function inclusiveBound(name: string): Buffer {
   return Buffer.from(INCLUDED + name, 'latin1');
 }
 
 /** `(name`: up to there. */
-export function upToName(name: string): Buffer {
-  return Buffer.from(NOT_INCLUDED + name, 'latin1');
+export function exclusiveBound(name: string): Buffer {
+  return Buffer.from(EXCLUDED + name, 'latin1');
 }
 
-function behindAllWith(start: string): string {
-  const last = start.length - 1;
+function prefixEnd(prefix: string): string {
+  const last = prefix.length - 1;
   if (last < 0) return ALL_NAMES.to as string;
-  const code = start.charCodeAt(last);
+  const code = prefix.charCodeAt(last);
   return code === 0xff
-    ? behindAllWith(start.slice(0, last))
-    : start.slice(0, last) + String.fromCharCode(code + 1);
+    ? prefixEnd(prefix.slice(0, last))
+    : prefix.slice(0, last) + String.fromCharCode(code + 1);
 }

@@ -5,15 +5,15 @@
  * itself reads, because reading an expired key removes it, and followers do not run the rules.
  */
 import type { Reply } from '../../resp/reply.js';
-import type { KeyFacts, View } from '../../slot/model/txn.js';
-import { integerArgument, isWord } from '../core/arguments.js';
+import type { KeySummary, View } from '../../slot/model/txn.js';
+import { integerArgument, isKeyword } from '../core/arguments.js';
 import type { Args } from '../core/key-specs.js';
-import { type AccessOptions, hgetexOptions, hsetexOptions } from '../hashes/field-options.js';
-import { entryCount, headOf } from '../streams/storage-format.js';
-import { msetexArguments } from '../strings/conditional.js';
-import { increxOptions } from '../strings/increx.js';
-import { setOptions } from '../strings/string.js';
-import { expireAt } from './expire-time.js';
+import { type AccessOptions, parseHgetexOptions, parseHsetexOptions } from '../hashes/field-options.js';
+import { entryCount, readStreamHeader } from '../streams/storage-format.js';
+import { parseMsetexArguments } from '../strings/conditional.js';
+import { parseIncrexOptions } from '../strings/increx.js';
+import { parseSetOptions } from '../strings/string.js';
+import { parseExpireAt } from './expire-time.js';
 
 /** The change that a command made to one key. */
 interface KeyOutcome {
@@ -22,8 +22,8 @@ interface KeyOutcome {
   readonly reply: Reply;
   readonly nowMs: number;
   /** undefined if the key did not exist or had expired. */
-  readonly before: KeyFacts | undefined;
-  readonly after: KeyFacts | undefined;
+  readonly before: KeySummary | undefined;
+  readonly after: KeySummary | undefined;
   /** Whether the command wrote the key. Commands may skip a write that would store the same value. */
   readonly isChanged: boolean;
   /** The result of the rule's `measure`. */
@@ -38,7 +38,7 @@ interface StreamCounts {
 
 type Events = (outcome: KeyOutcome) => readonly string[];
 
-export interface Step {
+export interface KeyStep {
   readonly key: Buffer;
   readonly events: Events;
   /** Reports the key even if the command did not write it. The command must always read this key. */
@@ -49,7 +49,7 @@ export interface Rule {
   /** The events of each changed key, unless the rule has `steps`. */
   readonly events: Events;
   /** The keys to report, in order. */
-  steps?(args: Args): readonly Step[];
+  steps?(args: Args): readonly KeyStep[];
   /** Runs before the command, for events that depend on more of the old value than its type and expiry. */
   measure?(view: View, args: Args): StreamCounts;
 }
@@ -112,36 +112,38 @@ function move(push: string, pop: string): readonly (readonly [number, Events])[]
 }
 
 /** LMPOP and related commands: the argument after the keys chooses the end. */
-function popOfMany(countAt: number, word: string, ifWord: string, otherwise: string): Rule {
+function onMultiPop(countAt: number, keyword: string, eventIfKeyword: string, otherwise: string): Rule {
   return onChange(
     removes(({ args }) => [
-      isWord(args[countAt + 1 + Number(integerArgument(args[countAt]!))]!, word) ? ifWord : otherwise,
+      isKeyword(args[countAt + 1 + Number(integerArgument(args[countAt]!))]!, keyword)
+        ? eventIfKeyword
+        : otherwise,
     ]),
   );
 }
 
-function itemsOf(reply: Reply): readonly Reply[] {
-  if (reply.kind === 'either') return itemsOf(reply.resp3);
+function replyItems(reply: Reply): readonly Reply[] {
+  if (reply.kind === 'either') return replyItems(reply.resp3);
   return reply.kind === 'array' ? reply.items : [reply];
 }
 
-const hasValue = (reply: Reply): boolean => itemsOf(reply).some(({ kind }) => kind !== 'null');
+const hasValue = (reply: Reply): boolean => replyItems(reply).some(({ kind }) => kind !== 'null');
 const hasInteger = (reply: Reply, value: number): boolean =>
-  itemsOf(reply).some((item) => item.kind === 'integer' && item.value === value);
+  replyItems(reply).some((item) => item.kind === 'integer' && item.value === value);
 
-const set = writes(({ args }) => (setOptions(args).expiry === undefined ? ['set'] : ['set', 'expire']));
+const set = writes(({ args }) => (parseSetOptions(args).expiry === undefined ? ['set'] : ['set', 'expire']));
 
 const msetex: Rule = {
   events: NONE,
   steps(args) {
-    const { pairs, options } = msetexArguments(args);
+    const { pairs, options } = parseMsetexArguments(args);
     const events = writes(() => (options.expiry === undefined ? ['set'] : ['expire', 'set']));
     return pairs.map(([key]) => ({ key, events }));
   },
 };
 
 const increx = writes(({ args, before }) => {
-  const { byFloat, expiry, persist, onlyWithoutExpiry } = increxOptions(args);
+  const { byFloat, expiry, persist, onlyWithoutExpiry } = parseIncrexOptions(args);
   const increment = byFloat ? 'incrbyfloat' : 'incrby';
   const hadExpiry = before?.expireAtMs !== undefined;
   if (persist && hadExpiry) return [increment, 'persist'];
@@ -150,8 +152,8 @@ const increx = writes(({ args, before }) => {
 
 /** INCR is among the words between the key and the first score. */
 const zadd = writes(({ args }) => {
-  const scoreAt = args.findIndex((word, at) => at > 1 && /[\d.]|inf/i.test(word.toString('latin1')));
-  return args.slice(2, scoreAt).some((word) => isWord(word, 'incr')) ? ['zincr'] : ['zadd'];
+  const scoreAt = args.findIndex((arg, at) => at > 1 && /[\d.]|inf/i.test(arg.toString('latin1')));
+  return args.slice(2, scoreAt).some((arg) => isKeyword(arg, 'incr')) ? ['zincr'] : ['zadd'];
 });
 
 /** HEXPIRE replies 1 for a field that got the expiry, and 2 for one that was deleted because the time has passed. */
@@ -162,12 +164,12 @@ const hexpire = removes(({ reply }) => {
 
 function fieldExpiryEvents({ expiry }: AccessOptions, nowMs: number): readonly string[] {
   if (expiry === undefined) return [];
-  return expireAt(expiry.time, expiry.unit, nowMs, '') <= nowMs ? ['hdel'] : ['hexpire'];
+  return parseExpireAt(expiry.time, expiry.unit, nowMs, '') <= nowMs ? ['hdel'] : ['hexpire'];
 }
 
 const hgetex = removes(({ args, reply, nowMs, isChanged }) => {
-  const options = hgetexOptions(args);
-  if (options.isWordGiven) return isChanged ? ['hpersist'] : [];
+  const options = parseHgetexOptions(args);
+  if (options.hasTtlFlag) return isChanged ? ['hpersist'] : [];
   return hasValue(reply) ? fieldExpiryEvents(options, nowMs) : [];
 });
 
@@ -176,7 +178,7 @@ const hsetex: Events = ({ args, reply, nowMs, before, after }) => {
   return [
     ...(before === undefined ? ['new'] : []),
     'hset',
-    ...fieldExpiryEvents(hsetexOptions(args), nowMs),
+    ...fieldExpiryEvents(parseHsetexOptions(args), nowMs),
     ...(after === undefined ? ['del'] : []),
   ];
 };
@@ -184,7 +186,7 @@ const hsetex: Events = ({ args, reply, nowMs, before, after }) => {
 function streamCounts(view: View, args: Args): StreamCounts {
   if (view.get(args[1]!)?.kind !== 'stream') return { added: 0n, removed: 0n };
   const stream = view.stream(args[1]!);
-  const added = headOf(stream).entriesAdded;
+  const added = readStreamHeader(stream).entriesAdded;
   return { added, removed: added - BigInt(entryCount(stream)) };
 }
 
@@ -243,15 +245,15 @@ const RULES: ReadonlyMap<string, Rule> = byCommand([
   ['rpushx', onChange(writing('rpush'))],
   ['lpop blpop', onChange(removing('lpop'))],
   ['rpop brpop', onChange(removing('rpop'))],
-  ['lmpop', popOfMany(1, 'left', 'lpop', 'rpop')],
-  ['blmpop', popOfMany(2, 'left', 'lpop', 'rpop')],
+  ['lmpop', onMultiPop(1, 'left', 'lpop', 'rpop')],
+  ['blmpop', onMultiPop(2, 'left', 'lpop', 'rpop')],
   ['lset', onKey(writing('lset'))],
   ['ltrim', onKey(removing('ltrim'))],
   ['rpoplpush brpoplpush', inOrder(() => move('lpush', 'rpop'))],
   [
     'lmove blmove',
     inOrder((args) =>
-      move(isWord(args[4]!, 'left') ? 'lpush' : 'rpush', isWord(args[3]!, 'left') ? 'lpop' : 'rpop'),
+      move(isKeyword(args[4]!, 'left') ? 'lpush' : 'rpush', isKeyword(args[3]!, 'left') ? 'lpop' : 'rpop'),
     ),
   ],
 
@@ -268,8 +270,8 @@ const RULES: ReadonlyMap<string, Rule> = byCommand([
   ['zincrby', onChange(writing('zincr'))],
   ['zpopmin bzpopmin', onChange(removing('zpopmin'))],
   ['zpopmax bzpopmax', onChange(removing('zpopmax'))],
-  ['zmpop', popOfMany(1, 'min', 'zpopmin', 'zpopmax')],
-  ['bzmpop', popOfMany(2, 'min', 'zpopmin', 'zpopmax')],
+  ['zmpop', onMultiPop(1, 'min', 'zpopmin', 'zpopmax')],
+  ['bzmpop', onMultiPop(2, 'min', 'zpopmin', 'zpopmax')],
   ['georadius georadiusbymember', onChange(writing('georadiusstore'))],
   ...['lrem', 'srem', 'spop', 'zrem', 'zremrangebyrank', 'zremrangebyscore', 'zremrangebylex'].map(
     (name) => [name, onChange(removing(name))] as const,

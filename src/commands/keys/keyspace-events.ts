@@ -8,12 +8,12 @@
  */
 
 import type { Reply } from '../../resp/reply.js';
-import { ANY_KEY, type KeyChange, type KeyFacts, type KeyRecord, type Txn } from '../../slot/model/txn.js';
-import { isDue } from '../../slot/state/keyspace.js';
-import { packed } from '../../util/bytes.js';
-import type { CommandRow } from '../core/command-spec.js';
+import { ANY_KEY, type KeyChange, type KeyRecord, type KeySummary, type Txn } from '../../slot/model/txn.js';
+import { hasExpired } from '../../slot/state/keyspace.js';
+import { toLatin1 } from '../../util/bytes.js';
+import type { CommandSpec } from '../core/command-spec.js';
 import type { Args } from '../core/key-specs.js';
-import { ruleFor, type Step } from './keyspace-event-rules.js';
+import { type KeyStep, ruleFor } from './keyspace-event-rules.js';
 
 const CLASSES: Readonly<Partial<Record<KeyRecord['kind'], string>>> = {
   string: '$',
@@ -48,32 +48,32 @@ const FIXED_CLASSES: Readonly<Record<string, string>> = {
  * Starts to record what a command changes. Call the returned function with the command's reply to publish its events. Returns undefined
  * if no client listens.
  */
-export function followEvents(
-  { name }: CommandRow,
+export function recordKeyspaceEvents(
+  { name }: CommandSpec,
   txn: Txn,
   args: Args,
   nowMs: number,
 ): ((reply: Reply) => void) | undefined {
-  const listChanges = txn.followChanges();
+  const listChanges = txn.trackChanges();
   if (listChanges === undefined) return undefined;
   const rule = ruleFor(name);
   const measure = rule.measure?.(txn, args);
   return (reply) => {
     const changes = listChanges().map((change) => withoutExpired(txn, change, nowMs));
-    const byKey = new Map(changes.map((change) => [packed(change.key), change]));
+    const byKey = new Map(changes.map((change) => [toLatin1(change.key), change]));
     const unreported = new Map(byKey);
-    const steps: readonly Step[] =
+    const steps: readonly KeyStep[] =
       rule.steps?.(args) ?? changes.map(({ key }) => ({ key, events: rule.events }));
     for (const { key, events, evenUnchanged } of steps) {
-      const isChanged = byKey.has(packed(key));
+      const isChanged = byKey.has(toLatin1(key));
       if (!isChanged && evenUnchanged !== true) continue;
-      const { before, after } = byKey.get(packed(key)) ?? unchanged(txn, key);
+      const { before, after } = byKey.get(toLatin1(key)) ?? unchanged(txn, key);
       const names = events({ view: txn, args, reply, nowMs, before, after, isChanged, measure });
       publish(txn, key, after ?? before, names);
-      if (names.length > 0) unreported.delete(packed(key));
+      if (names.length > 0) unreported.delete(toLatin1(key));
       // A key that the command names twice is created or deleted only once.
       if (names.includes('new') || names.includes('del'))
-        byKey.set(packed(key), { key, before: after, after });
+        byKey.set(toLatin1(key), { key, before: after, after });
     }
     for (const { key, before, after } of unreported.values())
       if ((before ?? after) !== undefined) publish(txn, key, after, ['changed']);
@@ -90,12 +90,12 @@ function unchanged(txn: Txn, key: Buffer): KeyChange {
 /** If the key had expired but was still stored, publishes its expiry and returns the change as one to an absent key. */
 function withoutExpired(txn: Txn, change: KeyChange, nowMs: number): KeyChange {
   const { key, before } = change;
-  if (before === undefined || !isDue(before.expireAtMs, nowMs)) return change;
+  if (before === undefined || !hasExpired(before.expireAtMs, nowMs)) return change;
   publish(txn, key, before, before.expiresWithFields ? ['hexpired', 'del'] : ['expired']);
   return { ...change, before: undefined };
 }
 
-function publish(txn: Txn, key: Buffer, value: KeyFacts | undefined, events: readonly string[]): void {
+function publish(txn: Txn, key: Buffer, value: KeySummary | undefined, events: readonly string[]): void {
   const typeClass = (value && CLASSES[value.kind]) ?? MODULE_CLASS;
   for (const event of events) txn.publish({ eventClass: FIXED_CLASSES[event] ?? typeClass, event, key });
 }

@@ -7,15 +7,15 @@
  */
 import { bulk, error, integer, NULL, type Reply } from '../../resp/reply.js';
 import type { Pair, ReadContext, StringRecord, View } from '../../slot/model/txn.js';
-import { integerArgument, isWord, parseInteger } from '../core/arguments.js';
-import { traits } from '../core/command-flags.js';
-import { type Args, CommandError, type LocalRow, type ReadRow } from '../core/command-spec.js';
+import { integerArgument, isKeyword, parseInteger } from '../core/arguments.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import { type Args, CommandError, type LocalCommand, type ReadCommand } from '../core/command-spec.js';
 import { SYNTAX_ERROR, syntaxError } from '../core/errors.js';
-import { followsRedis74 } from '../core/feature-levels.js';
+import { usesRedis74Behavior } from '../core/feature-levels.js';
 import { keyAt, keys } from '../core/key-specs.js';
 import { moduleTypes } from '../core/module-types.js';
 import { helpReply } from '../core/text-replies.js';
-import { nodeMemoryRows } from '../server/memory-node.js';
+import { nodeMemoryCommands } from '../server/memory-node.js';
 
 /** Redis' default settings. */
 const EMBEDDED_BYTES_MAX = 44;
@@ -26,13 +26,13 @@ const INTSET_ENTRIES_MAX = 512;
 
 const KEY = keys(keyAt(2, 'RO'));
 
-function encodingOf(view: View, key: Buffer, ctx: ReadContext): string | undefined {
+function redisEncoding(view: View, key: Buffer, ctx: ReadContext): string | undefined {
   const record = view.get(key);
   switch (record?.kind) {
     case undefined:
       return undefined;
     case 'string':
-      return encodingOfString(record);
+      return stringEncoding(record);
     case 'list':
       return isCompactList(view, key) ? 'listpack' : 'quicklist';
     case 'set': {
@@ -43,7 +43,7 @@ function encodingOf(view: View, key: Buffer, ctx: ReadContext): string | undefin
     case 'hash': {
       const fields = view.fields(key);
       if (!isCompact(fields, ENTRIES_MAX.hash)) return 'hashtable';
-      return followsRedis74(ctx) && fields.nextDeathMs !== undefined ? 'listpackex' : 'listpack';
+      return usesRedis74Behavior(ctx) && fields.nextExpiryMs !== undefined ? 'listpackex' : 'listpack';
     }
     case 'zset':
       return isCompact(view.sorted(key).members, ENTRIES_MAX.zset) ? 'listpack' : 'skiplist';
@@ -54,19 +54,19 @@ function encodingOf(view: View, key: Buffer, ctx: ReadContext): string | undefin
   }
 }
 
-function encodingOfString({ value }: StringRecord): string {
+function stringEncoding({ value }: StringRecord): string {
   if (!Buffer.isBuffer(value)) return 'raw';
   if (parseInteger(value) !== undefined) return 'int';
   return value.length <= EMBEDDED_BYTES_MAX ? 'embstr' : 'raw';
 }
 
-interface Counted {
+interface CountedPairs {
   readonly count: number;
   all(): Iterable<Pair>;
 }
 
 /** Stops at the first that is too long: no more is read than the answer needs. */
-function isCompact(elements: Counted, entriesMax: number): boolean {
+function isCompact(elements: CountedPairs, entriesMax: number): boolean {
   const fits = ({ key, value }: Pair): boolean =>
     key.length <= LISTPACK_VALUE_BYTES_MAX && value.length <= LISTPACK_VALUE_BYTES_MAX;
   return elements.count <= entriesMax && every(elements.all(), fits);
@@ -74,7 +74,7 @@ function isCompact(elements: Counted, entriesMax: number): boolean {
 
 function isCompactList(view: View, key: Buffer): boolean {
   let bytes = 0;
-  for (const item of view.items(key).from(0, 'up')) {
+  for (const item of view.items(key).iterateFrom(0, 'up')) {
     bytes += item.length + LIST_ENTRY_BYTES;
     if (bytes > LISTPACK_LIST_BYTES_MAX) return false;
   }
@@ -86,16 +86,16 @@ const LIST_ENTRY_BYTES = 2;
 
 const isInteger = ({ key }: Pair): boolean => parseInteger(key) !== undefined;
 
-function every(pairs: Iterable<Pair>, holds: (pair: Pair) => boolean): boolean {
-  for (const pair of pairs) if (!holds(pair)) return false;
+function every(pairs: Iterable<Pair>, predicate: (pair: Pair) => boolean): boolean {
+  for (const pair of pairs) if (!predicate(pair)) return false;
   return true;
 }
 
-function objectRow(
+function objectSubcommand(
   name: string,
   summary: string,
   read: (view: View, key: Buffer, ctx: ReadContext) => Reply,
-): ReadRow {
+): ReadCommand {
   return {
     name: `object|${name}`,
     summary,
@@ -104,7 +104,7 @@ function objectRow(
     group: 'generic',
     complexity: 'O(1)',
     arity: 3,
-    ...traits('keyspace', ['readonly']),
+    ...flagsAndCategories('keyspace', ['readonly']),
     keys: KEY,
     read: (view, args, ctx) => (view.get(args[2]!) === undefined ? NULL : read(view, args[2]!, ctx)),
   };
@@ -121,7 +121,7 @@ const objectHelp = {
   group: 'generic',
   complexity: 'O(1)',
   arity: 2,
-  ...traits('keyspace', ['loading', 'stale']),
+  ...flagsAndCategories('keyspace', ['loading', 'stale']),
   local: () =>
     helpReply('object', [
       'ENCODING <key>',
@@ -133,7 +133,7 @@ const objectHelp = {
       'REFCOUNT <key>',
       '    Return 1: values are not shared.',
     ]),
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
 const object = {
   name: 'object',
@@ -142,23 +142,25 @@ const object = {
   group: 'generic',
   complexity: 'Depends on subcommand.',
   arity: -2,
-  ...traits([], []),
+  ...flagsAndCategories([], []),
   subcommands: [
-    objectRow('encoding', 'Returns the encoding that Redis would choose for a value.', (view, key, ctx) =>
-      bulk(encodingOf(view, key, ctx)!),
+    objectSubcommand(
+      'encoding',
+      'Returns the encoding that Redis would choose for a value.',
+      (view, key, ctx) => bulk(redisEncoding(view, key, ctx)!),
     ),
-    objectRow('freq', 'Refused: access frequencies are not tracked.', () => NO_FREQUENCY),
+    objectSubcommand('freq', 'Refused: access frequencies are not tracked.', () => NO_FREQUENCY),
     objectHelp,
-    objectRow('idletime', 'Returns 0: idle times are not tracked.', () => integer(0)),
-    objectRow('refcount', 'Returns 1: values are not shared.', () => integer(1)),
+    objectSubcommand('idletime', 'Returns 0: idle times are not tracked.', () => integer(0)),
+    objectSubcommand('refcount', 'Returns 1: values are not shared.', () => integer(1)),
   ],
   local: () => error(SYNTAX_ERROR),
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
 /** What a key, and an element, take beside their bytes; about what Redis needs on a 64-bit machine. */
 const KEY_OVERHEAD_BYTES = 56;
 const ELEMENT_OVERHEAD_BYTES = 16;
-const SAMPLES = 5;
+const DEFAULT_SAMPLES = 5;
 
 const usage = {
   name: 'memory|usage',
@@ -168,41 +170,49 @@ const usage = {
   group: 'server',
   complexity: 'O(N) where N is the number of samples.',
   arity: -3,
-  ...traits([], ['readonly']),
+  ...flagsAndCategories([], ['readonly']),
   keys: KEY,
-  validate: (args: Args) => void samplesOf(args),
+  validate: (args: Args) => void parseSamples(args),
   read(view, args) {
-    const bytes = bytesOf(view, args[2]!, samplesOf(args));
+    const bytes = estimateValueBytes(view, args[2]!, parseSamples(args));
     return bytes === undefined ? NULL : integer(KEY_OVERHEAD_BYTES + args[2]!.length + bytes);
   },
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 /** 0 stands for all. */
-function samplesOf(args: Args): number {
-  let samples = SAMPLES;
+function parseSamples(args: Args): number {
+  let samples = DEFAULT_SAMPLES;
   for (let at = 3; at < args.length; at += 2) {
-    if (!isWord(args[at]!, 'samples') || at + 1 === args.length) throw syntaxError();
+    if (!isKeyword(args[at]!, 'samples') || at + 1 === args.length) throw syntaxError();
     samples = Number(integerArgument(args[at + 1]!));
     if (samples < 0) throw new CommandError(SYNTAX_ERROR);
   }
   return samples === 0 ? Number.POSITIVE_INFINITY : samples;
 }
 
-function bytesOf(view: View, key: Buffer, samples: number): number | undefined {
+function estimateValueBytes(view: View, key: Buffer, samples: number): number | undefined {
   const record = view.get(key);
   if (record === undefined) return undefined;
   if (record.kind === 'string') return view.text(key).length;
   if (record.kind === 'list') {
     const items = view.items(key);
-    return estimate(items.count, lengths(items.from(0, 'up', Math.min(samples, items.count))), samples);
+    return extrapolateBytes(
+      items.count,
+      lengths(items.iterateFrom(0, 'up', Math.min(samples, items.count))),
+      samples,
+    );
   }
   if (record.kind === 'stream') {
     const { rows } = view.stream(key);
-    return estimate(rows.count, pairLengths(rows.from(0, 'up', Math.min(samples, rows.count))), samples);
+    return extrapolateBytes(
+      rows.count,
+      pairLengths(rows.iterateFrom(0, 'up', Math.min(samples, rows.count))),
+      samples,
+    );
   }
-  if ('head' in record) return moduleTypes[record.kind].bytesOf(view, key);
+  if ('head' in record) return moduleTypes[record.kind].memoryUsage(view, key);
   const elements = record.kind === 'zset' ? view.sorted(key).members : view.fields(key);
-  return estimate(elements.count, pairLengths(elements.all()), samples);
+  return extrapolateBytes(elements.count, pairLengths(elements.all()), samples);
 }
 
 function* lengths(items: Iterable<Buffer>): Iterable<number> {
@@ -213,7 +223,7 @@ function* pairLengths(pairs: Iterable<Pair>): Iterable<number> {
   for (const { key, value } of pairs) yield key.length + value.length;
 }
 
-function estimate(count: number, sizes: Iterable<number>, samples: number): number {
+function extrapolateBytes(count: number, sizes: Iterable<number>, samples: number): number {
   let sampled = 0;
   let bytes = 0;
   for (const size of sizes) {
@@ -230,7 +240,7 @@ const memoryHelp = {
   group: 'server',
   complexity: 'O(1)',
   arity: 2,
-  ...traits([], ['loading', 'stale']),
+  ...flagsAndCategories([], ['loading', 'stale']),
   local: () =>
     helpReply('memory', [
       'DOCTOR',
@@ -243,7 +253,7 @@ const memoryHelp = {
       '    Return about the bytes that Redis would use for <key> and its value. Nested values are',
       '    sampled up to <count> times (default: 5, 0 means sample all).',
     ]),
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
 const memory = {
   name: 'memory',
@@ -252,9 +262,9 @@ const memory = {
   group: 'server',
   complexity: 'Depends on subcommand.',
   arity: -2,
-  ...traits([], []),
-  subcommands: [...nodeMemoryRows, memoryHelp, usage],
+  ...flagsAndCategories([], []),
+  subcommands: [...nodeMemoryCommands, memoryHelp, usage],
   local: () => error(SYNTAX_ERROR),
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
-export const objectRows = [object, memory] as const;
+export const objectCommands = [object, memory] as const;

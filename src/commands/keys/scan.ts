@@ -11,15 +11,15 @@
 
 import { array, bulk, NULL, type Reply } from '../../resp/reply.js';
 import type { Random } from '../../runtime/random.js';
-import { isBefore, laterOf } from '../../slot/model/position.js';
-import type { ScanPage, ScanPosition, View, Walk, WantedName } from '../../slot/model/txn.js';
-import { packed } from '../../util/bytes.js';
-import { integerArgument, isWord } from '../core/arguments.js';
-import { traits } from '../core/command-flags.js';
-import { type Args, CommandError, type ReadRow } from '../core/command-spec.js';
+import { isBefore, maxPosition } from '../../slot/model/position.js';
+import type { KeyFilter, ScanPage, ScanPosition, ScanRange, View } from '../../slot/model/txn.js';
+import { toLatin1 } from '../../util/bytes.js';
+import { integerArgument, isKeyword } from '../core/arguments.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import { type Args, CommandError, type ReadCommand } from '../core/command-spec.js';
 import { syntaxError } from '../core/errors.js';
 import { globMatches } from '../util/glob.js';
-import { fromName, namesLike, namesWith } from './key-intervals.js';
+import { inclusiveBound, intervalForPattern, intervalForPrefix } from './key-intervals.js';
 
 /** COUNT is a hint; more than this in one reply would hold up everyone else. */
 export const scanCountMax = 10_000;
@@ -38,15 +38,15 @@ const scan = {
   complexity:
     'O(1) for every call. O(N) for a complete iteration, including enough command calls for the cursor to return back to 0.',
   arity: -2,
-  way: 'walk',
-  ...traits('keyspace', ['readonly']),
+  routing: 'walk',
+  ...flagsAndCategories('keyspace', ['readonly']),
   policy: { request: 'special', response: 'special' },
   validate(args: Args) {
-    if (nameInCursor(args[1]!) === undefined) scanCursor(args[1]!);
-    scanOptions(args);
+    if (nameInCursor(args[1]!) === undefined) parseScanCursor(args[1]!);
+    parseScanOptions(args);
   },
   read: runScan,
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 export interface ScanOptions {
   readonly count: number;
@@ -55,28 +55,28 @@ export interface ScanOptions {
 }
 
 /** From the word at `first` on. */
-export function scanOptions(args: Args, first = 2): ScanOptions {
+export function parseScanOptions(args: Args, first = 2): ScanOptions {
   let options: ScanOptions = { count: COUNT_DEFAULT, pattern: undefined, type: undefined };
   for (let at = first; at < args.length; at += 2) {
-    const word = args[at]!;
+    const keyword = args[at]!;
     const value = args[at + 1];
     if (value === undefined) throw syntaxError();
-    if (isWord(word, 'count')) options = { ...options, count: scanCount(value) };
-    else if (isWord(word, 'match')) options = { ...options, pattern: value };
-    else if (first === 2 && isWord(word, 'type')) options = { ...options, type: value };
+    if (isKeyword(keyword, 'count')) options = { ...options, count: parseScanCount(value) };
+    else if (isKeyword(keyword, 'match')) options = { ...options, pattern: value };
+    else if (first === 2 && isKeyword(keyword, 'type')) options = { ...options, type: value };
     else throw syntaxError();
   }
   return options;
 }
 
-function scanCount(value: Buffer): number {
+function parseScanCount(value: Buffer): number {
   const count = integerArgument(value);
   if (count < 1) throw syntaxError();
   return Math.min(Number(count), scanCountMax);
 }
 
 /** Where a cursor begins, or CommandError. The router reads cursors through this as well. */
-export function scanCursor(bytes: Buffer): number {
+export function parseScanCursor(bytes: Buffer): number {
   const text = bytes.toString('latin1');
   const cursor = CURSOR.test(text) ? BigInt(text) : undefined;
   if (cursor === undefined || cursor > CURSOR_MAX || cursor < -CURSOR_MAX) {
@@ -87,43 +87,49 @@ export function scanCursor(bytes: Buffer): number {
 }
 
 function runScan(view: View, args: Args): Reply {
-  const options = scanOptions(args);
-  if (view.isByRange) return scanNames(view, args[1]!, options);
-  const from = scanCursor(args[1]!);
+  const options = parseScanOptions(args);
+  if (view.isByRange) return scanByName(view, args[1]!, options);
+  const from = parseScanCursor(args[1]!);
   if (from >= POSITIONS) return array([bulk('0'), array([])]);
-  const page = view.scan({ from, count: options.count, wants: like(options.pattern) });
+  const page = view.scan({ from, count: options.count, filter: patternFilter(options.pattern) });
   const cursor = page.next === undefined ? 0 : (page.next as number) + 1;
-  return array([bulk(String(cursor)), array(chosen(page, options))]);
+  return array([bulk(String(cursor)), array(matchingKeys(page, options))]);
 }
 
-function scanNames(view: View, cursor: Buffer, options: ScanOptions): Reply {
-  const { from, to } = namesLike(options.pattern);
+function scanByName(view: View, cursor: Buffer, options: ScanOptions): Reply {
+  const { from, to } = intervalForPattern(options.pattern);
   // Where the name is not known any more it begins anew.
-  const asked = nameInCursor(cursor) ?? view.nameOfCursor(scanCursor(cursor) + 1);
-  const walk = { from: laterOf(from, asked ?? from), to, count: options.count, wants: like(options.pattern) };
-  if (!isBefore(walk.from, to)) return array([bulk('0'), array([])]);
-  const page = view.scan(walk);
+  const cursorName = nameInCursor(cursor) ?? view.nameForCursor(parseScanCursor(cursor) + 1);
+  const request = {
+    from: maxPosition(from, cursorName ?? from),
+    to,
+    count: options.count,
+    filter: patternFilter(options.pattern),
+  };
+  if (!isBefore(request.from, to)) return array([bulk('0'), array([])]);
+  const page = view.scan(request);
   const next = page.next as string | undefined;
   const isNamed = nameInCursor(cursor) !== undefined;
-  const nextCursor = next === undefined ? '0' : isNamed ? fromName(next) : String(view.cursorOf(next));
-  return array([bulk(nextCursor), array(chosen(page, options))]);
+  const nextCursor =
+    next === undefined ? '0' : isNamed ? inclusiveBound(next) : String(view.cursorForName(next));
+  return array([bulk(nextCursor), array(matchingKeys(page, options))]);
 }
 
 /** The name in a cursor of a table by range. */
 export function nameInCursor(cursor: Buffer): string | undefined {
-  return cursor[0] === OPEN ? packed(cursor.subarray(1)) : undefined;
+  return cursor[0] === OPEN_BRACKET ? toLatin1(cursor.subarray(1)) : undefined;
 }
 
-const OPEN = 0x5b;
+const OPEN_BRACKET = 0x5b;
 
 /** Most names of a walk don't match: they are left out before anything is made of them. */
-function like(pattern: Buffer | undefined): WantedName | undefined {
+function patternFilter(pattern: Buffer | undefined): KeyFilter | undefined {
   return pattern && ((bytes, from, to) => globMatches(pattern, bytes, { from, to }));
 }
 
-function chosen(page: ScanPage, { pattern, type }: ScanOptions): Reply[] {
+function matchingKeys(page: ScanPage, { pattern, type }: ScanOptions): Reply[] {
   return page.keys
-    .filter(({ kind }) => type === undefined || isWord(type, kind.toLowerCase()))
+    .filter(({ kind }) => type === undefined || isKeyword(type, kind.toLowerCase()))
     .filter(({ key }) => pattern === undefined || globMatches(pattern, key))
     .map(({ key }) => bulk(key));
 }
@@ -136,18 +142,18 @@ const keys = {
   group: 'generic',
   complexity: 'O(N) with N being the number of keys in the table.',
   arity: 2,
-  ...traits(['keyspace', 'dangerous'], ['readonly']),
+  ...flagsAndCategories(['keyspace', 'dangerous'], ['readonly']),
   policy: { request: 'all_shards', response: 'concat' },
-  way: 'names',
-  holdsNext: true,
+  routing: 'names',
+  pausesPipeline: true,
   read(view, args) {
     const found: Reply[] = [];
-    const part = view.isByRange ? namesLike(args[1]!) : ALL_HASHES;
-    for (const page of pagesOf(view, { ...part, count: KEYS_PAGE, wants: like(args[1]) }))
+    const interval = view.isByRange ? intervalForPattern(args[1]!) : ALL_HASHES;
+    for (const page of scanPages(view, { ...interval, count: KEYS_PAGE, filter: patternFilter(args[1]) }))
       for (const { key } of page.keys) if (globMatches(args[1]!, key)) found.push(bulk(key));
     return array(found);
   },
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 const randomkey = {
   name: 'randomkey',
@@ -157,14 +163,14 @@ const randomkey = {
   group: 'generic',
   complexity: 'O(1) for each slot of the table.',
   arity: 1,
-  ...traits('keyspace', ['readonly']),
+  ...flagsAndCategories('keyspace', ['readonly']),
   policy: { request: 'all_shards', response: 'special' },
-  way: 'sample',
+  routing: 'sample',
   // The node may continue the search, which must not find the keys of the client's later writes.
-  holdsNext: true,
+  pausesPipeline: true,
   read: (view, _args, { random }) => randomKey(view, random),
-  readAlone: (view, _args, { random }) => randomKeyWithinLimit(view, random),
-} as const satisfies ReadRow;
+  readStandalone: (view, _args, { random }) => randomKeyWithinLimit(view, random),
+} as const satisfies ReadCommand;
 
 type Scannable = Pick<View, 'scan' | 'isByRange'>;
 
@@ -176,29 +182,29 @@ class TooManyExpired extends Error {}
 /** Like `randomKey`, but may return null among many expired keys. The client's node then searches on in small steps (node/routing/keys-scan.ts). */
 function randomKeyWithinLimit(view: View, random: Random): Reply {
   let emptyPages = 0;
-  const scan = (walk: Walk): ScanPage => {
-    const page = view.scan(walk);
+  const scan = (request: ScanRange): ScanPage => {
+    const page = view.scan(request);
     if (page.keys.length === 0 && ++emptyPages > EMPTY_PAGES_MAX) throw new TooManyExpired();
     return page;
   };
   try {
     return randomKey({ scan, isByRange: view.isByRange }, random);
-  } catch (thrown) {
-    if (!(thrown instanceof TooManyExpired)) throw thrown;
+  } catch (error) {
+    if (!(error instanceof TooManyExpired)) throw error;
     const key = view.longLivedKey?.();
     return key !== undefined && view.get(key) !== undefined ? bulk(key) : NULL;
   }
 }
 
 function randomKey(view: Scannable, random: Random): Reply {
-  if (view.isByRange) return randomName(view, random);
-  const first = keyFrom(view, ALL_HASHES);
+  if (view.isByRange) return randomKeyByName(view, random);
+  const first = firstKeyIn(view, ALL_HASHES);
   if (first === undefined) return NULL;
   // Where the slot's last key stands isn't known: a position beyond it shows that it is lower.
   let end = POSITIONS;
   for (;;) {
     const position = Math.floor(random.float() * end);
-    const found = keyFrom(view, { from: position });
+    const found = firstKeyIn(view, { from: position });
     if (found !== undefined) return bulk(found);
     end = position;
   }
@@ -208,40 +214,41 @@ function randomKey(view: Scannable, random: Random): Reply {
  * At each character one of those that go on from here, by chance: names lie where people put them, so that one that is made up would nearly
  * always find the same neighbours.
  */
-function randomName(view: Scannable, random: Random): Reply {
-  let start = '';
+function randomKeyByName(view: Scannable, random: Random): Reply {
+  let prefix = '';
   for (;;) {
-    const { from, to } = namesWith(start);
-    const some = view.scan({ from, to, count: CHOSEN_FROM });
-    if (some.next === undefined) {
-      const chosen = some.keys[random.below(Math.max(1, some.keys.length))];
-      return chosen === undefined ? NULL : bulk(chosen.key);
+    const { from, to } = intervalForPrefix(prefix);
+    const page = view.scan({ from, to, count: RANDOM_CANDIDATES_MAX });
+    if (page.next === undefined) {
+      const picked = page.keys[random.below(Math.max(1, page.keys.length))];
+      return picked === undefined ? NULL : bulk(picked.key);
     }
-    const at = start + String.fromCharCode(random.below(256));
-    const key = keyFrom(view, { from: at, to }) ?? keyFrom(view, { from, to });
-    if (key === undefined || key.length <= start.length) return key === undefined ? NULL : bulk(key);
-    start = packed(key.subarray(0, start.length + 1));
+    const at = prefix + String.fromCharCode(random.below(256));
+    const key = firstKeyIn(view, { from: at, to }) ?? firstKeyIn(view, { from, to });
+    if (key === undefined || key.length <= prefix.length) return key === undefined ? NULL : bulk(key);
+    prefix = toLatin1(key.subarray(0, prefix.length + 1));
   }
 }
 
 /** Few enough to be looked at together. */
-const CHOSEN_FROM = 100;
+const RANDOM_CANDIDATES_MAX = 100;
 
 const ALL_HASHES = { from: 0 } as const;
 
 /** The first live key of a part. */
-function keyFrom(view: Scannable, part: Pick<Walk, 'from' | 'to'>): Buffer | undefined {
-  for (const { keys } of pagesOf(view, { ...part, count: 1 })) if (keys[0] !== undefined) return keys[0].key;
+function firstKeyIn(view: Scannable, interval: Pick<ScanRange, 'from' | 'to'>): Buffer | undefined {
+  for (const { keys } of scanPages(view, { ...interval, count: 1 }))
+    if (keys[0] !== undefined) return keys[0].key;
   return undefined;
 }
 
-function* pagesOf(view: Scannable, walk: Walk): Iterable<ScanPage> {
-  let from: ScanPosition | undefined = walk.from;
+function* scanPages(view: Scannable, request: ScanRange): Iterable<ScanPage> {
+  let from: ScanPosition | undefined = request.from;
   while (from !== undefined) {
-    const page: ScanPage = view.scan({ ...walk, from });
+    const page: ScanPage = view.scan({ ...request, from });
     yield page;
     from = page.next;
   }
 }
 
-export const scanRows = [keys, scan, randomkey] as const;
+export const scanCommands = [keys, scan, randomkey] as const;

@@ -7,29 +7,29 @@
 
 import { encodedBytes } from '../../resp/byte-counter.js';
 import { array, bulk, NULL, type Reply } from '../../resp/reply.js';
-import { isEmpty } from '../../slot/model/position.js';
+import { isEmptyInterval } from '../../slot/model/position.js';
 import type { KeyRecord, ReadContext, View } from '../../slot/model/txn.js';
-import { packed } from '../../util/bytes.js';
-import { integerArgument, isWord } from '../core/arguments.js';
-import { traits } from '../core/command-flags.js';
-import { type Args, CommandError, type CommandRow, type ReadRow } from '../core/command-spec.js';
+import { toLatin1 } from '../../util/bytes.js';
+import { integerArgument, isKeyword } from '../core/arguments.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import { type Args, CommandError, type CommandSpec, type ReadCommand } from '../core/command-spec.js';
 import { syntaxError } from '../core/errors.js';
-import { hashRows } from '../hashes/hash.js';
-import { jsonRows } from '../json/json.js';
-import { listRows } from '../lists/list.js';
+import { hashCommands } from '../hashes/hash.js';
+import { jsonCommands } from '../json/json.js';
+import { listCommands } from '../lists/list.js';
 import type { ScriptEngine } from '../scripts/script-engine.js';
-import { setRows } from '../sets/set.js';
-import { sortedSetRangeRows } from '../sorted-sets/range.js';
-import { streamRows } from '../streams/stream.js';
-import { stringRows } from '../strings/string.js';
-import { dumpRows } from './dump.js';
-import { fromName, namesBetween, upToName } from './key-intervals.js';
+import { setCommands } from '../sets/set.js';
+import { sortedSetRangeCommands } from '../sorted-sets/range.js';
+import { streamCommands } from '../streams/stream.js';
+import { stringCommands } from '../strings/string.js';
+import { dumpCommands } from './dump.js';
+import { exclusiveBound, inclusiveBound, parseInterval } from './key-intervals.js';
 
 const COUNT_DEFAULT = 100;
 const COUNT_MAX = 1000;
 /** A page that holds more ends, whatever was asked for: the next value may be as large. */
 const PAGE_BYTES = 1_048_576;
-const NOT_BY_RANGE =
+const NOT_RANGE_PARTITIONED =
   'ERR keys of this table lie in the order of their hashes: TALUS.RANGE reads tables that were made by range';
 
 export interface RangeOptions {
@@ -45,78 +45,83 @@ const range = {
   group: 'generic',
   complexity: 'O(log(N)+M) with M being the size of what is returned.',
   arity: -3,
-  ...traits(['keyspace', 'dangerous'], ['readonly']),
+  ...flagsAndCategories(['keyspace', 'dangerous'], ['readonly']),
   policy: { request: 'special', response: 'special' },
-  way: 'range',
+  routing: 'range',
   validate(args: Args) {
-    namesBetween(args[1]!, args[2]!);
-    rangeOptions(args);
+    parseInterval(args[1]!, args[2]!);
+    parseRangeOptions(args);
   },
   read: runRange,
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
-export function rangeOptions(args: Args): RangeOptions {
+export function parseRangeOptions(args: Args): RangeOptions {
   let options: RangeOptions = { count: COUNT_DEFAULT, isBackwards: false };
   for (let at = 3; at < args.length; at++) {
-    if (isWord(args[at]!, 'rev')) options = { ...options, isBackwards: true };
-    else if (isWord(args[at]!, 'count') && args[at + 1] !== undefined)
-      options = { ...options, count: countOf(args[++at]!) };
+    if (isKeyword(args[at]!, 'rev')) options = { ...options, isBackwards: true };
+    else if (isKeyword(args[at]!, 'count') && args[at + 1] !== undefined)
+      options = { ...options, count: parseCount(args[++at]!) };
     else throw syntaxError();
   }
   return options;
 }
 
-function countOf(word: Buffer): number {
-  const count = integerArgument(word);
+function parseCount(arg: Buffer): number {
+  const count = integerArgument(arg);
   if (count < 1 || count > COUNT_MAX) throw new CommandError(`ERR COUNT must be between 1 and ${COUNT_MAX}`);
   return Number(count);
 }
 
 function runRange(view: View, args: Args, context: ReadContext, scripts: ScriptEngine): Reply {
-  if (!view.isByRange) throw new CommandError(NOT_BY_RANGE);
-  const asked = namesBetween(args[1]!, args[2]!);
-  const { count, isBackwards } = rangeOptions(args);
-  if (isEmpty(asked)) return pageOf([], undefined);
-  const { keys, next } = view.scan({ ...asked, count, isBackwards });
+  if (!view.isByRange) throw new CommandError(NOT_RANGE_PARTITIONED);
+  const interval = parseInterval(args[1]!, args[2]!);
+  const { count, isBackwards } = parseRangeOptions(args);
+  if (isEmptyInterval(interval)) return rangePageReply([], undefined);
+  const { keys, next } = view.scan({ ...interval, count, isBackwards });
   view.prefetch(keys.map(({ key }) => key));
-  const found: Reply[] = [];
+  const entries: Reply[] = [];
   let bytes = 0;
   for (const { key, kind } of keys) {
-    if (bytes >= PAGE_BYTES) return pageOf(found, fromName(packed(key)));
-    const { row, more } = READERS[kind] ?? MODULE_READER;
-    const value = row.read(view, [args[0]!, key, ...more], context, scripts);
+    if (bytes >= PAGE_BYTES) return rangePageReply(entries, inclusiveBound(toLatin1(key)));
+    const { spec, extraArgs } = READERS[kind] ?? MODULE_READER;
+    const value = spec.read(view, [args[0]!, key, ...extraArgs], context, scripts);
     bytes += key.length + encodedBytes(value, 2);
-    found.push(array([bulk(key), value]));
+    entries.push(array([bulk(key), value]));
   }
-  if (next === undefined) return pageOf(found, undefined);
-  return pageOf(found, isBackwards ? upToName(next as string) : fromName(next as string));
+  if (next === undefined) return rangePageReply(entries, undefined);
+  return rangePageReply(
+    entries,
+    isBackwards ? exclusiveBound(next as string) : inclusiveBound(next as string),
+  );
 }
 
 /** `next`: the bound from which on there may be more; undefined: there is none. */
-export function pageOf(found: readonly Reply[], next: Buffer | undefined): Reply {
-  return array([next === undefined ? NULL : bulk(next), array(found)]);
+export function rangePageReply(entries: readonly Reply[], next: Buffer | undefined): Reply {
+  return array([next === undefined ? NULL : bulk(next), array(entries)]);
 }
 
 /** What reads all of a value, by its type. */
 const READERS: Readonly<Partial<Record<KeyRecord['kind'], Reader>>> = {
-  string: reader(stringRows, 'get'),
-  hash: reader(hashRows, 'hgetall'),
-  list: reader(listRows, 'lrange', '0', '-1'),
-  set: reader(setRows, 'smembers'),
-  zset: reader(sortedSetRangeRows, 'zrange', '0', '-1', 'withscores'),
-  stream: reader(streamRows, 'xrange', '-', '+'),
-  'ReJSON-RL': reader(jsonRows, 'json.get'),
+  string: reader(stringCommands, 'get'),
+  hash: reader(hashCommands, 'hgetall'),
+  list: reader(listCommands, 'lrange', '0', '-1'),
+  set: reader(setCommands, 'smembers'),
+  zset: reader(sortedSetRangeCommands, 'zrange', '0', '-1', 'withscores'),
+  stream: reader(streamCommands, 'xrange', '-', '+'),
+  'ReJSON-RL': reader(jsonCommands, 'json.get'),
 };
-const MODULE_READER = reader(dumpRows, 'dump');
+const MODULE_READER = reader(dumpCommands, 'dump');
 
 interface Reader {
-  readonly row: ReadRow;
-  readonly more: Args;
+  readonly spec: ReadCommand;
+  readonly extraArgs: Args;
 }
 
-function reader(rows: readonly CommandRow[], name: string, ...more: readonly string[]): Reader {
-  const row = rows.find((one): one is ReadRow => one.name === name && 'read' in one)!;
-  return { row, more: more.map((word) => Buffer.from(word)) };
+function reader(specs: readonly CommandSpec[], name: string, ...extraArgs: readonly string[]): Reader {
+  const spec = specs.find(
+    (candidate): candidate is ReadCommand => candidate.name === name && 'read' in candidate,
+  )!;
+  return { spec, extraArgs: extraArgs.map((arg) => Buffer.from(arg)) };
 }
 
-export const rangeRows = [range] as const;
+export const rangeCommands = [range] as const;

@@ -3,33 +3,64 @@
  *
  * Indexes count from the head; negative ones from the tail, -1 being the last item.
  */
-import { listOf } from '../../resp/packer.js';
+import { buildList } from '../../resp/packer.js';
 import { array, bulk, integer, NULL, NULL_ARRAY, OK, type Reply } from '../../resp/reply.js';
 import type { EditableItems, Items, Txn, View } from '../../slot/model/txn.js';
-import { countArgument, isThere, mapped, rankRange, within } from '../collections/collection.js';
-import { indexArgument, isWord } from '../core/arguments.js';
-import { traits } from '../core/command-flags.js';
-import { type Args, CommandError, type ReadRow, type WriteRow } from '../core/command-spec.js';
+import {
+  countArgument,
+  elementsInRange,
+  existsAs,
+  mapIterable,
+  rankRange,
+} from '../collections/collection.js';
+import { indexArgument, isKeyword } from '../core/arguments.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import { type Args, CommandError, type ReadCommand, type WriteCommand } from '../core/command-spec.js';
 import { syntaxError, wrongArity } from '../core/errors.js';
-import { DELETE_KEY, INSERT_KEY, READ_KEY, SEEN_KEY, TAKE_KEY, UPDATE_KEY } from '../core/key-specs.js';
+import {
+  DELETE_KEY,
+  INSERT_KEY,
+  INSPECT_KEY,
+  READ_DELETE_KEY,
+  READ_KEY,
+  UPDATE_KEY,
+} from '../core/key-specs.js';
 
-const READ = { group: 'list', ...traits('list', ['readonly']), keys: READ_KEY } as const;
-const WRITE = { group: 'list', ...traits('list', ['write']), keys: DELETE_KEY } as const;
-const GROWING = { group: 'list', ...traits('list', ['write', 'denyoom']), keys: UPDATE_KEY } as const;
-const PUSH = { group: 'list', ...traits('list', ['write', 'denyoom', 'fast']), keys: INSERT_KEY } as const;
-const POP = { group: 'list', ...traits('list', ['write', 'fast']), keys: TAKE_KEY } as const;
+const READ_SPEC = { group: 'list', ...flagsAndCategories('list', ['readonly']), keys: READ_KEY } as const;
+const WRITE_SPEC = { group: 'list', ...flagsAndCategories('list', ['write']), keys: DELETE_KEY } as const;
+const GROWING_WRITE = {
+  group: 'list',
+  ...flagsAndCategories('list', ['write', 'denyoom']),
+  keys: UPDATE_KEY,
+} as const;
+const PUSH = {
+  group: 'list',
+  ...flagsAndCategories('list', ['write', 'denyoom', 'fast']),
+  keys: INSERT_KEY,
+} as const;
+const POP = {
+  group: 'list',
+  ...flagsAndCategories('list', ['write', 'fast']),
+  keys: READ_DELETE_KEY,
+} as const;
 
 type End = 'head' | 'tail';
 
-function listAt(view: View, key: Buffer): Items | undefined {
-  return isThere(view, key, 'list') ? view.items(key) : undefined;
+function openList(view: View, key: Buffer): Items | undefined {
+  return existsAs(view, key, 'list') ? view.items(key) : undefined;
 }
 
 function editList(txn: Txn, key: Buffer): EditableItems | undefined {
-  return isThere(txn, key, 'list') ? txn.editItems(key) : undefined;
+  return existsAs(txn, key, 'list') ? txn.editItems(key) : undefined;
 }
 
-function pushRow(name: string, end: End, onlyThere: boolean, since: string, summary: string): WriteRow {
+function pushCommand(
+  name: string,
+  end: End,
+  requiresExisting: boolean,
+  since: string,
+  summary: string,
+): WriteCommand {
   return {
     name,
     summary,
@@ -39,8 +70,8 @@ function pushRow(name: string, end: End, onlyThere: boolean, since: string, summ
     arity: -3,
     ...PUSH,
     write(txn, args) {
-      const there = isThere(txn, args[1]!, 'list');
-      if (onlyThere && !there) return integer(0);
+      const exists = existsAs(txn, args[1]!, 'list');
+      if (requiresExisting && !exists) return integer(0);
       const list = txn.editItems(args[1]!);
       const items = args.slice(2);
       // Each is pushed before the one before it.
@@ -51,17 +82,29 @@ function pushRow(name: string, end: End, onlyThere: boolean, since: string, summ
   };
 }
 
-const CREATES = "Creates the key if it doesn't exist.";
-const lpush = pushRow('lpush', 'head', false, '1.0.0', `Prepends one or more elements to a list. ${CREATES}`);
-const rpush = pushRow('rpush', 'tail', false, '1.0.0', `Appends one or more elements to a list. ${CREATES}`);
-const lpushx = pushRow(
+const PUSH_SUMMARY_SUFFIX = "Creates the key if it doesn't exist.";
+const lpush = pushCommand(
+  'lpush',
+  'head',
+  false,
+  '1.0.0',
+  `Prepends one or more elements to a list. ${PUSH_SUMMARY_SUFFIX}`,
+);
+const rpush = pushCommand(
+  'rpush',
+  'tail',
+  false,
+  '1.0.0',
+  `Appends one or more elements to a list. ${PUSH_SUMMARY_SUFFIX}`,
+);
+const lpushx = pushCommand(
   'lpushx',
   'head',
   true,
   '2.2.0',
   'Prepends one or more elements to a list only when the list exists.',
 );
-const rpushx = pushRow(
+const rpushx = pushCommand(
   'rpushx',
   'tail',
   true,
@@ -69,7 +112,7 @@ const rpushx = pushRow(
   'Appends one or more elements to a list only when the list exists.',
 );
 
-function popRow(name: string, end: End, summary: string): WriteRow {
+function popCommand(name: string, end: End, summary: string): WriteCommand {
   return {
     name,
     summary,
@@ -88,19 +131,27 @@ function popRow(name: string, end: End, summary: string): WriteRow {
 
 function pop(txn: Txn, args: Args, end: End): Reply {
   const list = editList(txn, args[1]!);
-  const [, , wanted] = args;
-  if (list === undefined) return wanted === undefined ? NULL : NULL_ARRAY;
+  const [, , countArg] = args;
+  if (list === undefined) return countArg === undefined ? NULL : NULL_ARRAY;
   const { count } = list;
-  const most = wanted === undefined ? 1 : Math.min(countArgument(wanted), count);
-  const range = end === 'head' ? { from: 0, to: most } : { from: count - most, to: count };
-  const popped = [...within(list, range, end === 'head' ? 'up' : 'down')].map(bulk);
+  const popCount = countArg === undefined ? 1 : Math.min(countArgument(countArg), count);
+  const range = end === 'head' ? { from: 0, to: popCount } : { from: count - popCount, to: count };
+  const popped = [...elementsInRange(list, range, end === 'head' ? 'up' : 'down')].map(bulk);
   list.deleteRange(range.from, range.to);
-  return wanted === undefined ? popped[0]! : array(popped);
+  return countArg === undefined ? popped[0]! : array(popped);
 }
 
-const LAST = 'Deletes the list if the last element was popped.';
-const lpop = popRow('lpop', 'head', `Returns and removes the first elements of a list. ${LAST}`);
-const rpop = popRow('rpop', 'tail', `Returns and removes the last elements of a list. ${LAST}`);
+const POP_SUMMARY_SUFFIX = 'Deletes the list if the last element was popped.';
+const lpop = popCommand(
+  'lpop',
+  'head',
+  `Returns and removes the first elements of a list. ${POP_SUMMARY_SUFFIX}`,
+);
+const rpop = popCommand(
+  'rpop',
+  'tail',
+  `Returns and removes the last elements of a list. ${POP_SUMMARY_SUFFIX}`,
+);
 
 const llen = {
   name: 'llen',
@@ -110,10 +161,10 @@ const llen = {
   group: 'list',
   complexity: 'O(1)',
   arity: 2,
-  ...traits('list', ['readonly', 'fast']),
-  keys: SEEN_KEY,
-  read: (view, args) => integer(listAt(view, args[1]!)?.count ?? 0),
-} as const satisfies ReadRow;
+  ...flagsAndCategories('list', ['readonly', 'fast']),
+  keys: INSPECT_KEY,
+  read: (view, args) => integer(openList(view, args[1]!)?.count ?? 0),
+} as const satisfies ReadCommand;
 
 const lindex = {
   name: 'lindex',
@@ -122,15 +173,15 @@ const lindex = {
   level: 1,
   complexity: 'O(log(N))',
   arity: 3,
-  ...READ,
+  ...READ_SPEC,
   read(view, args) {
-    const list = listAt(view, args[1]!);
+    const list = openList(view, args[1]!);
     if (list === undefined) return NULL;
     const index = indexArgument(args[2]!);
     const item = list.at(index < 0 ? index + list.count : index);
     return item === undefined ? NULL : bulk(item);
   },
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 const lrange = {
   name: 'lrange',
@@ -139,21 +190,21 @@ const lrange = {
   level: 1,
   complexity: 'O(log(N)+M) with M being the number of elements in the range.',
   arity: 4,
-  ...READ,
+  ...READ_SPEC,
   validate: checkIndexes,
   read(view, args) {
-    const list = listAt(view, args[1]!);
+    const list = openList(view, args[1]!);
     if (list === undefined) return array([]);
-    return listOf('array', mapped(within(list, rangeOf(args, list.count)), bulk));
+    return buildList('array', mapIterable(elementsInRange(list, parseRange(args, list.count)), bulk));
   },
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 function checkIndexes(args: Args): void {
   indexArgument(args[2]!);
   indexArgument(args[3]!);
 }
 
-function rangeOf(args: Args, count: number): { readonly from: number; readonly to: number } {
+function parseRange(args: Args, count: number): { readonly from: number; readonly to: number } {
   return rankRange(indexArgument(args[2]!), indexArgument(args[3]!), count);
 }
 
@@ -164,7 +215,7 @@ const lset = {
   level: 1,
   complexity: 'O(log(N))',
   arity: 4,
-  ...GROWING,
+  ...GROWING_WRITE,
   write(txn, args) {
     const list = editList(txn, args[1]!);
     if (list === undefined) throw new CommandError('ERR no such key');
@@ -174,7 +225,7 @@ const lset = {
     list.set(rank, args[3]!);
     return OK;
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 const ltrim = {
   name: 'ltrim',
@@ -184,17 +235,17 @@ const ltrim = {
   level: 1,
   complexity: 'O(log(N)) and the pages removed, where N is the length of the list.',
   arity: 4,
-  ...WRITE,
+  ...WRITE_SPEC,
   validate: checkIndexes,
   write(txn, args) {
     const list = editList(txn, args[1]!);
     if (list === undefined) return OK;
-    const { from, to } = rangeOf(args, list.count);
+    const { from, to } = parseRange(args, list.count);
     list.deleteRange(to, list.count);
     list.deleteRange(0, from);
     return OK;
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 const lrem = {
   name: 'lrem',
@@ -203,29 +254,29 @@ const lrem = {
   level: 1,
   complexity: 'O(N+M*log(N)) where N is the length of the list and M the number of elements removed.',
   arity: 4,
-  ...WRITE,
+  ...WRITE_SPEC,
   validate: (args: Args) => void indexArgument(args[2]!),
   write: runLrem,
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 /** A negative count removes from the tail on; zero removes all. */
 function runLrem(txn: Txn, args: Args): Reply {
   const count = indexArgument(args[2]!);
   const list = editList(txn, args[1]!);
   if (list === undefined) return integer(0);
-  const most = count === 0 ? Infinity : Math.abs(count);
-  const ranks = ranksOf(list, args[3]!, most, count < 0);
+  const limit = count === 0 ? Infinity : Math.abs(count);
+  const ranks = findRanks(list, args[3]!, limit, count < 0);
   // From the tail on, so that the ranks of those that are left to remove stay what they were.
   for (const rank of ranks.sort((a, b) => b - a)) list.deleteRange(rank, rank + 1);
   return integer(ranks.length);
 }
 
-function ranksOf(list: Items, wanted: Buffer, most: number, fromTail: boolean): number[] {
+function findRanks(list: Items, target: Buffer, limit: number, fromTail: boolean): number[] {
   const ranks: number[] = [];
-  const all = fromTail ? list.ranksOf(wanted, list.count - 1, 'down') : list.ranksOf(wanted, 0, 'up');
+  const all = fromTail ? list.ranksOf(target, list.count - 1, 'down') : list.ranksOf(target, 0, 'up');
   for (const rank of all) {
     ranks.push(rank);
-    if (ranks.length >= most) break;
+    if (ranks.length >= limit) break;
   }
   return ranks;
 }
@@ -237,27 +288,27 @@ const linsert = {
   level: 1,
   complexity: 'O(N) where N is the number of elements before the pivot.',
   arity: 5,
-  ...GROWING,
+  ...GROWING_WRITE,
   keys: INSERT_KEY,
   validate: (args: Args) => void isAfter(args),
   write(txn, args) {
     const after = isAfter(args);
     const list = editList(txn, args[1]!);
     if (list === undefined) return integer(0);
-    const [rank] = ranksOf(list, args[3]!, 1, false);
+    const [rank] = findRanks(list, args[3]!, 1, false);
     if (rank === undefined) return integer(-1);
     list.insert(after ? rank + 1 : rank, [args[4]!]);
     return integer(list.count);
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 function isAfter(args: Args): boolean {
-  if (isWord(args[2]!, 'after')) return true;
-  if (isWord(args[2]!, 'before')) return false;
+  if (isKeyword(args[2]!, 'after')) return true;
+  if (isKeyword(args[2]!, 'before')) return false;
   throw syntaxError();
 }
 
-export const listRows = [
+export const listCommands = [
   lpush,
   rpush,
   lpushx,

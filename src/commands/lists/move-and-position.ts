@@ -3,20 +3,20 @@
  */
 import { array, bulk, EMPTY_ARRAY, integer, NULL, type Reply } from '../../resp/reply.js';
 import type { Txn, View } from '../../slot/model/txn.js';
-import { isThere } from '../collections/collection.js';
-import { integerArgument, isWord } from '../core/arguments.js';
-import { traits } from '../core/command-flags.js';
-import { type Args, CommandError, type ReadRow, type WriteRow } from '../core/command-spec.js';
-import { positiveOption } from '../core/count-arguments.js';
+import { existsAs } from '../collections/collection.js';
+import { integerArgument, isKeyword } from '../core/arguments.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import { type Args, CommandError, type ReadCommand, type WriteCommand } from '../core/command-spec.js';
+import { parseNonNegativeOption } from '../core/count-arguments.js';
 import { syntaxError } from '../core/errors.js';
 import { keyAt, keys, READ_KEY } from '../core/key-specs.js';
 
 export type End = 'left' | 'right';
 
-export const MOVING = {
+export const MOVE_SPEC = {
   group: 'list',
   complexity: 'O(log(N))',
-  ...traits('list', ['write', 'denyoom']),
+  ...flagsAndCategories('list', ['write', 'denyoom']),
   keys: keys(keyAt(1, 'RW', 'access', 'delete'), keyAt(2, 'RW', 'insert')),
 } as const;
 
@@ -27,13 +27,13 @@ const lmove = {
   since: '6.2.0',
   level: 2,
   arity: 5,
-  ...MOVING,
+  ...MOVE_SPEC,
   validate(args: Args) {
-    endNamed(args[3]!);
-    endNamed(args[4]!);
+    parseListEnd(args[3]!);
+    parseListEnd(args[4]!);
   },
-  write: (txn, args) => moveItem(txn, args[1]!, args[2]!, endNamed(args[3]!), endNamed(args[4]!)),
-} as const satisfies WriteRow;
+  write: (txn, args) => moveItem(txn, args[1]!, args[2]!, parseListEnd(args[3]!), parseListEnd(args[4]!)),
+} as const satisfies WriteCommand;
 
 const rpoplpush = {
   name: 'rpoplpush',
@@ -42,21 +42,21 @@ const rpoplpush = {
   since: '1.2.0',
   level: 2,
   arity: 3,
-  ...MOVING,
+  ...MOVE_SPEC,
   write: (txn, args) => moveItem(txn, args[1]!, args[2]!, 'right', 'left'),
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
-export function endNamed(word: Buffer): End {
-  if (isWord(word, 'left')) return 'left';
-  if (isWord(word, 'right')) return 'right';
+export function parseListEnd(keyword: Buffer): End {
+  if (isKeyword(keyword, 'left')) return 'left';
+  if (isKeyword(keyword, 'right')) return 'right';
   throw syntaxError();
 }
 
 /** Within one list it turns it. */
 export function moveItem(txn: Txn, from: Buffer, to: Buffer, fromEnd: End, toEnd: End): Reply {
   txn.prefetch([from, to]);
-  if (!isThere(txn, from, 'list')) return NULL;
-  isThere(txn, to, 'list');
+  if (!existsAs(txn, from, 'list')) return NULL;
+  existsAs(txn, to, 'list');
   const source = txn.editItems(from);
   const rank = fromEnd === 'left' ? 0 : source.count - 1;
   const item = source.at(rank)!;
@@ -74,13 +74,13 @@ const lpos = {
   group: 'list',
   complexity: 'O(N) where N is the number of elements looked at.',
   arity: -3,
-  ...traits('list', ['readonly']),
+  ...flagsAndCategories('list', ['readonly']),
   keys: READ_KEY,
-  validate: (args: Args) => void posOptions(args),
+  validate: (args: Args) => void parseLposOptions(args),
   read: runLpos,
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
-interface PosOptions {
+interface LposOptions {
   /** The first match that counts; from the tail on where it is negative. */
   readonly rank: number;
   /** undefined: one, and no array; 0: all. */
@@ -91,18 +91,20 @@ interface PosOptions {
 
 const RANK_ZERO =
   "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list";
-const RANK_RANGE =
+const RANK_OUT_OF_RANGE =
   'ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807';
 
-function posOptions(args: Args): PosOptions {
-  let options: PosOptions = { rank: 1, count: undefined, maxlen: 0 };
+function parseLposOptions(args: Args): LposOptions {
+  let options: LposOptions = { rank: 1, count: undefined, maxlen: 0 };
   for (let at = 3; at < args.length; at += 2) {
-    const word = args[at]!;
+    const keyword = args[at]!;
     const value = args[at + 1];
     if (value === undefined) throw syntaxError();
-    if (isWord(word, 'rank')) options = { ...options, rank: rankArgument(value) };
-    else if (isWord(word, 'count')) options = { ...options, count: positiveOption(value, 'COUNT') };
-    else if (isWord(word, 'maxlen')) options = { ...options, maxlen: positiveOption(value, 'MAXLEN') };
+    if (isKeyword(keyword, 'rank')) options = { ...options, rank: rankArgument(value) };
+    else if (isKeyword(keyword, 'count'))
+      options = { ...options, count: parseNonNegativeOption(value, 'COUNT') };
+    else if (isKeyword(keyword, 'maxlen'))
+      options = { ...options, maxlen: parseNonNegativeOption(value, 'MAXLEN') };
     else throw syntaxError();
   }
   return options;
@@ -110,25 +112,30 @@ function posOptions(args: Args): PosOptions {
 
 function rankArgument(value: Buffer): number {
   const rank = integerArgument(value);
-  if (rank === -9223372036854775808n) throw new CommandError(RANK_RANGE);
+  if (rank === -9223372036854775808n) throw new CommandError(RANK_OUT_OF_RANGE);
   if (rank === 0) throw new CommandError(RANK_ZERO);
   return Number(rank);
 }
 
 function runLpos(view: View, args: Args): Reply {
-  const { rank, count, maxlen } = posOptions(args);
-  if (!isThere(view, args[1]!, 'list')) return count === undefined ? NULL : EMPTY_ARRAY;
+  const { rank, count, maxlen } = parseLposOptions(args);
+  if (!existsAs(view, args[1]!, 'list')) return count === undefined ? NULL : EMPTY_ARRAY;
   const list = view.items(args[1]!);
-  const up = rank > 0;
-  const looked = maxlen === 0 ? list.count : Math.min(maxlen, list.count);
-  const wanted = count === 0 ? Number.POSITIVE_INFINITY : (count ?? 1);
+  const fromHead = rank > 0;
+  const scanLimit = maxlen === 0 ? list.count : Math.min(maxlen, list.count);
+  const maxResults = count === 0 ? Number.POSITIVE_INFINITY : (count ?? 1);
   const found: Reply[] = [];
   let matches = 0;
-  for (const at of list.ranksOf(args[2]!, up ? 0 : list.count - 1, up ? 'up' : 'down', looked)) {
+  for (const at of list.ranksOf(
+    args[2]!,
+    fromHead ? 0 : list.count - 1,
+    fromHead ? 'up' : 'down',
+    scanLimit,
+  )) {
     if (++matches >= Math.abs(rank)) found.push(integer(at));
-    if (found.length >= wanted) break;
+    if (found.length >= maxResults) break;
   }
   return count === undefined ? (found[0] ?? NULL) : array(found);
 }
 
-export const listMoreRows = [lmove, rpoplpush, lpos] as const;
+export const listMoveAndPositionCommands = [lmove, rpoplpush, lpos] as const;

@@ -11,20 +11,20 @@ import type { EditableSparseBytes, SparseBytes } from '../../slot/model/txn.js';
 import { murmur32, murmur64 } from '../util/murmur.js';
 import type { Word64 } from '../util/word64.js';
 import { logarithm } from './logarithm.js';
-import { remainderOf } from './mod64.js';
+import { mod64 } from './mod64.js';
 import { filterBytesMax } from './size-limits.js';
 
 const OPTIONS = { exactBits: 1, isLog: 2, wideHash: 4, fixed: 8 } as const;
 const ALL_OPTIONS = 15;
-const HEAD_BYTES = 20;
+const HEADER_BYTES = 20;
 const LINK_BYTES = 53;
 /** Where a link has what. */
-const AT = {
+const LINK_OFFSETS = {
   bytes: 0,
   bits: 8,
   size: 16,
   error: 24,
-  bitsEach: 32,
+  bitsPerElement: 32,
   hashes: 40,
   capacity: 44,
   log: 52,
@@ -46,90 +46,101 @@ export interface Link {
   readonly bits: number;
   readonly size: number;
   readonly error: number;
-  readonly bitsEach: number;
+  readonly bitsPerElement: number;
   readonly hashes: number;
   readonly capacity: number;
   readonly log: number;
 }
 
 /** What it takes to find an element's bits in a link. */
-type Shape = Pick<Link, 'bytes' | 'bits' | 'hashes' | 'log'>;
+type LinkShape = Pick<Link, 'bytes' | 'bits' | 'hashes' | 'log'>;
 
-export interface Plan {
+export interface BloomOptions {
   readonly capacity: number;
   readonly error: number;
-  readonly growth: number;
-  readonly isFixed: boolean;
+  readonly expansion: number;
+  readonly isNonScaling: boolean;
 }
 
 /** undefined: it would be too large. */
-function linkFor(capacity: number, error: number): Link | undefined {
-  const bitsEach = Math.abs(logarithm(error) / LN2_SQUARED);
-  const wanted = Math.max(1, Math.floor(capacity * bitsEach));
-  const bytes = Math.ceil(wanted / WORD_BITS) * (WORD_BITS / BYTE_BITS);
+function createLink(capacity: number, error: number): Link | undefined {
+  const bitsPerElement = Math.abs(logarithm(error) / LN2_SQUARED);
+  const minBits = Math.max(1, Math.floor(capacity * bitsPerElement));
+  const bytes = Math.ceil(minBits / WORD_BITS) * (WORD_BITS / BYTE_BITS);
   if (bytes > filterBytesMax) return undefined;
-  const hashes = Math.ceil(LN2 * bitsEach);
-  return { bytes, bits: bytes * BYTE_BITS, size: 0, error, bitsEach, hashes, capacity, log: 0 };
+  const hashes = Math.ceil(LN2 * bitsPerElement);
+  return { bytes, bits: bytes * BYTE_BITS, size: 0, error, bitsPerElement, hashes, capacity, log: 0 };
 }
 
 function encodeLink(link: Link): Buffer {
   const out = Buffer.alloc(LINK_BYTES);
-  for (const name of ['bytes', 'bits', 'size', 'capacity'] as const) writeCount(out, AT[name], link[name]);
-  out.writeDoubleLE(link.error, AT.error);
-  out.writeDoubleLE(link.bitsEach, AT.bitsEach);
-  out.writeUInt32LE(link.hashes, AT.hashes);
-  out[AT.log] = link.log;
+  for (const name of ['bytes', 'bits', 'size', 'capacity'] as const)
+    writeUint64(out, LINK_OFFSETS[name], link[name]);
+  out.writeDoubleLE(link.error, LINK_OFFSETS.error);
+  out.writeDoubleLE(link.bitsPerElement, LINK_OFFSETS.bitsPerElement);
+  out.writeUInt32LE(link.hashes, LINK_OFFSETS.hashes);
+  out[LINK_OFFSETS.log] = link.log;
   return out;
 }
 
-function readCount(bytes: Buffer, at: number): number {
+function readUint64(bytes: Buffer, at: number): number {
   return read32(bytes, at) + read32(bytes, at + 4) * 4294967296;
 }
 
-/** Without the checks of `readUInt32LE`, which took a tenth of the time of BF.ADD. `isSoundHead` has checked the length. */
+/** Without the checks of `readUInt32LE`, which took a tenth of the time of BF.ADD. `isValidBloomHeader` has checked the length. */
 function read32(bytes: Buffer, at: number): number {
   return (bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)) >>> 0;
 }
 
-function writeCount(bytes: Buffer, at: number, value: number): void {
+function writeUint64(bytes: Buffer, at: number, value: number): void {
   bytes.writeUInt32LE(value % 4294967296, at);
   bytes.writeUInt32LE(Math.floor(value / 4294967296), at + 4);
 }
 
 /** undefined: the first link would be too large. */
-export function headFor({ capacity, error, growth, isFixed }: Plan): Buffer | undefined {
-  const link = linkFor(capacity, isFixed ? error : error * TIGHTENING);
+export function createBloomHeader({
+  capacity,
+  error,
+  expansion,
+  isNonScaling,
+}: BloomOptions): Buffer | undefined {
+  const link = createLink(capacity, isNonScaling ? error : error * TIGHTENING);
   if (link === undefined) return undefined;
-  const head = Buffer.alloc(HEAD_BYTES);
+  const head = Buffer.alloc(HEADER_BYTES);
   head.writeUInt32LE(1, 8);
-  head.writeUInt32LE(OPTIONS.exactBits | OPTIONS.wideHash | (isFixed ? OPTIONS.fixed : 0), 12);
-  head.writeUInt32LE(growth, 16);
+  head.writeUInt32LE(OPTIONS.exactBits | OPTIONS.wideHash | (isNonScaling ? OPTIONS.fixed : 0), 12);
+  head.writeUInt32LE(expansion, 16);
   return Buffer.concat([head, encodeLink(link)]);
 }
 
-export function headOfParts(size: number, options: number, growth: number, links: readonly Link[]): Buffer {
-  const head = Buffer.alloc(HEAD_BYTES);
-  writeCount(head, 0, size);
-  [links.length, options, growth].forEach((value, i) => void head.writeUInt32LE(value >>> 0, 8 + 4 * i));
+export function encodeBloomHeader(
+  size: number,
+  options: number,
+  expansion: number,
+  links: readonly Link[],
+): Buffer {
+  const head = Buffer.alloc(HEADER_BYTES);
+  writeUint64(head, 0, size);
+  [links.length, options, expansion].forEach((value, i) => void head.writeUInt32LE(value >>> 0, 8 + 4 * i));
   return Buffer.concat([head, ...links.map(encodeLink)]);
 }
 
 /** What Redis' own checks say of a head that comes from elsewhere, and that the filter isn't too large. */
-export function isSoundHead(head: Buffer): boolean {
-  if (head.length <= HEAD_BYTES || (head.length - HEAD_BYTES) % LINK_BYTES !== 0) return false;
-  const chain = new BloomHead(head);
-  if (head.length !== HEAD_BYTES + chain.count * LINK_BYTES) return false;
+export function isValidBloomHeader(head: Buffer): boolean {
+  if (head.length <= HEADER_BYTES || (head.length - HEADER_BYTES) % LINK_BYTES !== 0) return false;
+  const chain = new BloomHeader(head);
+  if (head.length !== HEADER_BYTES + chain.linkCount * LINK_BYTES) return false;
   const { links } = chain;
   const sizes = links.reduce((sum, { size }) => sum + size, 0);
   return (
-    links.every(isSoundLink) &&
+    links.every(isValidLink) &&
     chain.bytes <= filterBytesMax &&
     (chain.options & ~ALL_OPTIONS) === 0 &&
     chain.size === sizes
   );
 }
 
-export function isSoundLink({ error, log, bits, bytes, hashes, bitsEach }: Link): boolean {
+export function isValidLink({ error, log, bits, bytes, hashes, bitsPerElement }: Link): boolean {
   return (
     error > 0 &&
     error < 1 &&
@@ -137,18 +148,18 @@ export function isSoundLink({ error, log, bits, bytes, hashes, bitsEach }: Link)
     (log === 0 || bits >= 2 ** log) &&
     bits > 0 &&
     bits === bytes * BYTE_BITS &&
-    hashes === Math.ceil(LN2 * bitsEach)
+    hashes === Math.ceil(LN2 * bitsPerElement)
   );
 }
 
-export class BloomHead {
+export class BloomHeader {
   constructor(readonly head: Buffer) {}
 
   get size(): number {
-    return readCount(this.head, 0);
+    return readUint64(this.head, 0);
   }
 
-  get count(): number {
+  get linkCount(): number {
     return read32(this.head, 8);
   }
 
@@ -156,11 +167,11 @@ export class BloomHead {
     return this.head.readUInt32LE(12);
   }
 
-  get growth(): number {
+  get expansion(): number {
     return this.head.readUInt32LE(16);
   }
 
-  get isFixed(): boolean {
+  get isNonScaling(): boolean {
     return (this.options & OPTIONS.fixed) !== 0;
   }
 
@@ -169,13 +180,14 @@ export class BloomHead {
   }
 
   get links(): readonly Link[] {
-    return Array.from({ length: this.count }, (_, i) => this.linkAt(i));
+    return Array.from({ length: this.linkCount }, (_, i) => this.linkAt(i));
   }
 
   /** Bytes of all links' bits together. */
   get bytes(): number {
     let bytes = 0;
-    for (let i = 0; i < this.count; i++) bytes += readCount(this.head, startOf(i) + AT.bytes);
+    for (let i = 0; i < this.linkCount; i++)
+      bytes += readUint64(this.head, linkOffset(i) + LINK_OFFSETS.bytes);
     return bytes;
   }
 
@@ -185,53 +197,58 @@ export class BloomHead {
 
   linkAt(i: number): Link {
     const { head } = this;
-    const at = startOf(i);
+    const at = linkOffset(i);
     return {
-      bytes: readCount(head, at + AT.bytes),
-      bits: readCount(head, at + AT.bits),
-      size: readCount(head, at + AT.size),
-      error: head.readDoubleLE(at + AT.error),
-      bitsEach: head.readDoubleLE(at + AT.bitsEach),
-      hashes: head.readUInt32LE(at + AT.hashes),
-      capacity: readCount(head, at + AT.capacity),
-      log: head[at + AT.log]!,
+      bytes: readUint64(head, at + LINK_OFFSETS.bytes),
+      bits: readUint64(head, at + LINK_OFFSETS.bits),
+      size: readUint64(head, at + LINK_OFFSETS.size),
+      error: head.readDoubleLE(at + LINK_OFFSETS.error),
+      bitsPerElement: head.readDoubleLE(at + LINK_OFFSETS.bitsPerElement),
+      hashes: head.readUInt32LE(at + LINK_OFFSETS.hashes),
+      capacity: readUint64(head, at + LINK_OFFSETS.capacity),
+      log: head[at + LINK_OFFSETS.log]!,
     };
   }
 
-  shapeAt(i: number): Shape {
+  shapeAt(i: number): LinkShape {
     const { head } = this;
-    const at = startOf(i);
-    const bytes = readCount(head, at + AT.bytes);
-    return { bytes, bits: bytes * BYTE_BITS, hashes: read32(head, at + AT.hashes), log: head[at + AT.log]! };
+    const at = linkOffset(i);
+    const bytes = readUint64(head, at + LINK_OFFSETS.bytes);
+    return {
+      bytes,
+      bits: bytes * BYTE_BITS,
+      hashes: read32(head, at + LINK_OFFSETS.hashes),
+      log: head[at + LINK_OFFSETS.log]!,
+    };
   }
 
   get isFull(): boolean {
-    const at = startOf(this.count - 1);
-    return readCount(this.head, at + AT.size) >= readCount(this.head, at + AT.capacity);
+    const at = linkOffset(this.linkCount - 1);
+    return readUint64(this.head, at + LINK_OFFSETS.size) >= readUint64(this.head, at + LINK_OFFSETS.capacity);
   }
 
   /** One element more in the last link. */
-  withOneMore(): BloomHead {
+  withAddedElement(): BloomHeader {
     const head = Buffer.from(this.head);
-    const at = startOf(this.count - 1) + AT.size;
-    writeCount(head, 0, this.size + 1);
-    writeCount(head, at, readCount(head, at) + 1);
-    return new BloomHead(head);
+    const at = linkOffset(this.linkCount - 1) + LINK_OFFSETS.size;
+    writeUint64(head, 0, this.size + 1);
+    writeUint64(head, at, readUint64(head, at) + 1);
+    return new BloomHeader(head);
   }
 
   /** undefined: it would be too large. */
-  withOneLinkMore(): BloomHead | undefined {
-    const last = this.linkAt(this.count - 1);
-    const link = linkFor(last.capacity * this.growth, last.error * TIGHTENING);
+  withAddedLink(): BloomHeader | undefined {
+    const last = this.linkAt(this.linkCount - 1);
+    const link = createLink(last.capacity * this.expansion, last.error * TIGHTENING);
     if (link === undefined || this.bytes + link.bytes > filterBytesMax) return undefined;
     const head = Buffer.concat([this.head, encodeLink(link)]);
-    head.writeUInt32LE(this.count + 1, 8);
-    return new BloomHead(head);
+    head.writeUInt32LE(this.linkCount + 1, 8);
+    return new BloomHeader(head);
   }
 }
 
-function startOf(link: number): number {
-  return HEAD_BYTES + link * LINK_BYTES;
+function linkOffset(link: number): number {
+  return HEADER_BYTES + link * LINK_BYTES;
 }
 
 interface Hashes {
@@ -239,7 +256,7 @@ interface Hashes {
   readonly second: Word64;
 }
 
-function hashesOf(element: Buffer, isWide: boolean): Hashes {
+function hashElement(element: Buffer, isWide: boolean): Hashes {
   if (isWide) {
     const first = murmur64(element, SEED_HIGH, SEED_LOW);
     return { first, second: murmur64(element, first.high, first.low) };
@@ -255,106 +272,107 @@ function hashesOf(element: Buffer, isWide: boolean): Hashes {
  * The places of an element's bits, one after the other: `first + n * second` in 64 bits, and what is left of it when divided by the number of
  * bits. Most links don't have the element, and lack one of its first bits: the other places are never worked out.
  */
-class PlaceWalk {
-  place: number;
+class BitPositions {
+  position: number;
   private readonly divisor: number;
   private high: number;
   private low: number;
   private step: number | undefined;
   /** What is lost of a sum beyond 64 bits. */
-  private lost: number | undefined;
+  private overflow: number | undefined;
 
   constructor(
-    { bits, log }: Shape,
+    { bits, log }: LinkShape,
     private readonly hashes: Hashes,
   ) {
     const { high, low } = hashes.first;
     this.high = high >>> 0;
     this.low = low >>> 0;
     this.divisor = log > 0 ? 2 ** log : bits;
-    this.place = remainderOf(high, low, this.divisor);
+    this.position = mod64(high, low, this.divisor);
   }
 
   next(): void {
     const { divisor } = this;
     const { high, low } = this.hashes.second;
-    this.step ??= remainderOf(high, low, divisor);
+    this.step ??= mod64(high, low, divisor);
     this.low += low >>> 0;
     const carry = this.low > 0xffffffff ? 1 : 0;
     if (carry > 0) this.low -= 4294967296;
     this.high += (high >>> 0) + carry;
-    let place = this.place + this.step;
+    let position = this.position + this.step;
     if (this.high > 0xffffffff) {
       this.high -= 4294967296;
-      this.lost ??= (remainderOf(0xffffffff, 0xffffffff, divisor) + 1) % divisor;
-      place -= this.lost;
+      this.overflow ??= (mod64(0xffffffff, 0xffffffff, divisor) + 1) % divisor;
+      position -= this.overflow;
     }
-    if (place >= divisor) place -= divisor;
-    else if (place < 0) place += divisor;
-    this.place = place;
+    if (position >= divisor) position -= divisor;
+    else if (position < 0) position += divisor;
+    this.position = position;
   }
 }
 
 /** The bytes of the run that an element's bits in a link lie in. */
-function bytesFor(link: Shape, from: number, hashes: Hashes): number[] {
-  const walk = new PlaceWalk(link, hashes);
-  const places: number[] = [];
-  for (let left = link.hashes; left > 0; left--, walk.next()) places.push(byteOf(walk, from));
-  return places;
+function byteOffsets(link: LinkShape, from: number, hashes: Hashes): number[] {
+  const positions = new BitPositions(link, hashes);
+  const offsets: number[] = [];
+  for (let remaining = link.hashes; remaining > 0; remaining--, positions.next())
+    offsets.push(byteOffset(positions, from));
+  return offsets;
 }
 
-function byteOf({ place }: PlaceWalk, from: number): number {
-  return from + Math.floor(place / BYTE_BITS);
+function byteOffset({ position }: BitPositions, from: number): number {
+  return from + Math.floor(position / BYTE_BITS);
 }
 
 /** Whether an element is in a link that begins at `from`. */
-function isIn(link: Shape, from: number, bytes: SparseBytes, hashes: Hashes): boolean {
-  const walk = new PlaceWalk(link, hashes);
-  for (let left = link.hashes; left > 0; left--, walk.next())
-    if ((bytes.at(byteOf(walk, from)) & (1 << (walk.place & 7))) === 0) return false;
+function linkContains(link: LinkShape, from: number, bytes: SparseBytes, hashes: Hashes): boolean {
+  const positions = new BitPositions(link, hashes);
+  for (let remaining = link.hashes; remaining > 0; remaining--, positions.next())
+    if ((bytes.at(byteOffset(positions, from)) & (1 << (positions.position & 7))) === 0) return false;
   return true;
 }
 
 /** Begins with the last link, as most elements are there. */
-function isInAny(chain: BloomHead, bytes: SparseBytes, hashes: Hashes): boolean {
+function anyLinkContains(chain: BloomHeader, bytes: SparseBytes, hashes: Hashes): boolean {
   const { isLoaded } = bytes;
   let from = chain.bytes;
-  for (let i = chain.count - 1; i >= 0; i--) {
+  for (let i = chain.linkCount - 1; i >= 0; i--) {
     const link = chain.shapeAt(i);
     from -= link.bytes;
-    if (!isLoaded) bytes.prefetch(bytesFor(link, from, hashes));
-    if (isIn(link, from, bytes, hashes)) return true;
+    if (!isLoaded) bytes.prefetch(byteOffsets(link, from, hashes));
+    if (linkContains(link, from, bytes, hashes)) return true;
   }
   return false;
 }
 
-export function holds(chain: BloomHead, bytes: SparseBytes, element: Buffer): boolean {
-  return isInAny(chain, bytes, hashesOf(element, chain.hasWideHash));
+export function bloomContains(chain: BloomHeader, bytes: SparseBytes, element: Buffer): boolean {
+  return anyLinkContains(chain, bytes, hashElement(element, chain.hasWideHash));
 }
 
-export type Added = { readonly chain: BloomHead; readonly isNew: boolean } | 'full' | 'too large';
+export type AddResult = { readonly chain: BloomHeader; readonly isNew: boolean } | 'full' | 'too large';
 
 /** Changes `bytes`, which is for the caller to save with the head that this answers. */
-export function addTo(chain: BloomHead, bytes: EditableSparseBytes, element: Buffer): Added {
-  const hashes = hashesOf(element, chain.hasWideHash);
-  if (isInAny(chain, bytes, hashes)) return { chain, isNew: false };
+export function addToBloom(chain: BloomHeader, bytes: EditableSparseBytes, element: Buffer): AddResult {
+  const hashes = hashElement(element, chain.hasWideHash);
+  if (anyLinkContains(chain, bytes, hashes)) return { chain, isNew: false };
   const { isFull } = chain;
-  if (isFull && chain.isFixed) return 'full';
-  const roomy = isFull ? chain.withOneLinkMore() : chain;
-  if (roomy === undefined) return 'too large';
-  setBits(roomy, bytes, hashes);
-  return { chain: roomy.withOneMore(), isNew: true };
+  if (isFull && chain.isNonScaling) return 'full';
+  const expanded = isFull ? chain.withAddedLink() : chain;
+  if (expanded === undefined) return 'too large';
+  setBits(expanded, bytes, hashes);
+  return { chain: expanded.withAddedElement(), isNew: true };
 }
 
 /** In the last link. */
-function setBits(chain: BloomHead, bytes: EditableSparseBytes, hashes: Hashes): void {
-  const link = chain.shapeAt(chain.count - 1);
+function setBits(chain: BloomHeader, bytes: EditableSparseBytes, hashes: Hashes): void {
+  const link = chain.shapeAt(chain.linkCount - 1);
   const from = chain.bytes - link.bytes;
-  const walk = new PlaceWalk(link, hashes);
-  for (let left = link.hashes; left > 0; left--, walk.next()) {
-    const at = byteOf(walk, from);
+  const positions = new BitPositions(link, hashes);
+  for (let remaining = link.hashes; remaining > 0; remaining--, positions.next()) {
+    const at = byteOffset(positions, from);
     const byte = bytes.at(at);
-    const bit = 1 << (walk.place & 7);
+    const bit = 1 << (positions.position & 7);
     // Up to half of the bits are set already, and their pages need not be written.
     if ((byte & bit) === 0) bytes.set(at, byte | bit);
   }

@@ -8,18 +8,18 @@ import {
   stringElement,
 } from '../../rdb/module-element-reader.js';
 import type { ModuleType } from '../core/module-type.js';
-import { BloomHead, headOfParts, isSoundHead, type Link } from './bloom-chain.js';
-import { checkDumped } from './size-limits.js';
+import { BloomHeader, encodeBloomHeader, isValidBloomHeader, type Link } from './bloom-chain.js';
+import { checkDumpSize } from './size-limits.js';
 
 const VERSION = 4;
 /** The first encodings lack these; what they had instead is below. */
-const SINCE = { exactBits: 1, options: 2, growth: 4 } as const;
-const GROWTH_BEFORE = 2;
+const SINCE_VERSION = { exactBits: 1, options: 2, expansion: 4 } as const;
+const LEGACY_EXPANSION = 2;
 /** What Redis needs for a chain, and for a link, beside the bits. */
 const [CHAIN_BYTES, LINK_BYTES] = [32, 64];
 
-export function bloomBytes(chain: BloomHead): number {
-  return CHAIN_BYTES + chain.count * LINK_BYTES + chain.bytes;
+export function bloomMemoryUsage(chain: BloomHeader): number {
+  return CHAIN_BYTES + chain.linkCount * LINK_BYTES + chain.bytes;
 }
 
 interface StoredLink {
@@ -31,28 +31,32 @@ function readLink(elements: ElementReader, version: number): StoredLink {
   const capacity = elements.count();
   const error = elements.double();
   const hashes = elements.count();
-  const bitsEach = elements.double();
-  const hasBits = version >= SINCE.exactBits;
-  const bits = hasBits ? elements.count() : Math.floor(capacity * bitsEach);
+  const bitsPerElement = elements.double();
+  const hasBits = version >= SINCE_VERSION.exactBits;
+  const bits = hasBits ? elements.count() : Math.floor(capacity * bitsPerElement);
   const log = hasBits ? elements.count(255) : 0;
   const content = elements.bytes();
   const size = elements.count();
-  return { link: { bytes: content.length, bits, size, error, bitsEach, hashes, capacity, log }, content };
+  return {
+    link: { bytes: content.length, bits, size, error, bitsPerElement, hashes, capacity, log },
+    content,
+  };
 }
 
 export const bloomType: ModuleType = {
   version: VERSION,
-  *elementsOf(view, key) {
+  *serialize(view, key) {
     const value = view.sparseBytes(key, 'MBbloom--');
-    const chain = new BloomHead(value.head!);
-    for (const number of [chain.size, chain.count, chain.options, chain.growth]) yield integerElement(number);
-    checkDumped(chain.bytes);
+    const chain = new BloomHeader(value.head!);
+    for (const number of [chain.size, chain.linkCount, chain.options, chain.expansion])
+      yield integerElement(number);
+    checkDumpSize(chain.bytes);
     let from = 0;
-    for (const { capacity, error, hashes, bitsEach, bits, log, bytes, size } of chain.links) {
+    for (const { capacity, error, hashes, bitsPerElement, bits, log, bytes, size } of chain.links) {
       yield integerElement(capacity);
       yield doubleElement(error);
       yield integerElement(hashes);
-      yield doubleElement(bitsEach);
+      yield doubleElement(bitsPerElement);
       yield integerElement(bits);
       yield integerElement(log);
       yield stringElement(value.slice(from, from + bytes));
@@ -64,17 +68,18 @@ export const bloomType: ModuleType = {
     if (version > VERSION) throw new MalformedValue(`a Bloom filter of the unknown encoding ${version}`);
     const size = elements.count();
     const count = elements.count(0xffff);
-    const options = version >= SINCE.options ? elements.count(0xffffffff) : 0;
-    const growth = version >= SINCE.growth ? elements.count(0xffffffff) : GROWTH_BEFORE;
+    const options = version >= SINCE_VERSION.options ? elements.count(0xffffffff) : 0;
+    const expansion = version >= SINCE_VERSION.expansion ? elements.count(0xffffffff) : LEGACY_EXPANSION;
     const links = Array.from({ length: count }, () => readLink(elements, version));
-    elements.end();
-    const head = headOfParts(
+    elements.expectEnd();
+    const head = encodeBloomHeader(
       size,
       options,
-      growth,
+      expansion,
       links.map(({ link }) => link),
     );
-    if (!isSoundHead(head)) throw new MalformedValue('a Bloom filter whose numbers contradict each other');
+    if (!isValidBloomHeader(head))
+      throw new MalformedValue('a Bloom filter whose numbers contradict each other');
     const value = txn.editSparseBytes(key, 'MBbloom--');
     let from = 0;
     for (const { content } of links) {
@@ -83,5 +88,5 @@ export const bloomType: ModuleType = {
     }
     value.save(head, from);
   },
-  bytesOf: (view, key) => bloomBytes(new BloomHead(view.sparseBytes(key, 'MBbloom--').head!)),
+  memoryUsage: (view, key) => bloomMemoryUsage(new BloomHeader(view.sparseBytes(key, 'MBbloom--').head!)),
 };

@@ -10,7 +10,7 @@ import { ByteReader, ByteWriter } from '../../util/bytes.js';
 import type { ModuleType } from '../core/module-type.js';
 import { sketchBytesMax } from './size-limits.js';
 
-export interface CountMinHead {
+export interface CountMinHeader {
   readonly width: number;
   readonly depth: number;
   /** A number of 64 bits. */
@@ -22,7 +22,7 @@ export const COUNTER_BYTES = 4;
 const OVERHEAD_BYTES = 32;
 const VERSION = 0;
 
-export function encodeCountMin({ width, depth, count }: CountMinHead): Buffer {
+export function encodeCountMinHeader({ width, depth, count }: CountMinHeader): Buffer {
   return new ByteWriter()
     .varint(width)
     .varint(depth)
@@ -31,22 +31,22 @@ export function encodeCountMin({ width, depth, count }: CountMinHead): Buffer {
     .finish();
 }
 
-export function countMinOf(head: Buffer): CountMinHead {
+export function decodeCountMinHeader(head: Buffer): CountMinHeader {
   const input = new ByteReader(head);
   const width = input.varint();
   const depth = input.varint();
   return { width, depth, count: (BigInt(input.u32()) << 32n) | BigInt(input.u32()) };
 }
 
-export function countersBytes({ width, depth }: Pick<CountMinHead, 'width' | 'depth'>): number {
+export function countersBytes({ width, depth }: Pick<CountMinHeader, 'width' | 'depth'>): number {
   return width * depth * COUNTER_BYTES;
 }
 
 export const countMinType: ModuleType = {
   version: VERSION,
-  *elementsOf(view, key) {
+  *serialize(view, key) {
     const value = view.sparseBytes(key, 'CMSk-TYPE');
-    const { width, depth, count } = countMinOf(value.head!);
+    const { width, depth, count } = decodeCountMinHeader(value.head!);
     for (const number of [width, depth, count]) yield integerElement(number);
     yield stringElement(value.slice(0, value.length));
   },
@@ -56,12 +56,12 @@ export const countMinType: ModuleType = {
     const depth = elements.count();
     const count = elements.integer();
     const counters = elements.bytes();
-    elements.end();
-    const isSound = width > 0 && depth > 0 && counters.length === countersBytes({ width, depth });
-    if (!isSound || counters.length > sketchBytesMax) throw new MalformedValue('counters of another number');
+    elements.expectEnd();
+    const isValid = width > 0 && depth > 0 && counters.length === countersBytes({ width, depth });
+    if (!isValid || counters.length > sketchBytesMax) throw new MalformedValue('counters of another number');
     const value = txn.editSparseBytes(key, 'CMSk-TYPE');
     value.write(0, counters);
-    value.save(encodeCountMin({ width, depth, count }), counters.length);
+    value.save(encodeCountMinHeader({ width, depth, count }), counters.length);
   },
-  bytesOf: (view, key) => OVERHEAD_BYTES + view.sparseBytes(key, 'CMSk-TYPE').length,
+  memoryUsage: (view, key) => OVERHEAD_BYTES + view.sparseBytes(key, 'CMSk-TYPE').length,
 };

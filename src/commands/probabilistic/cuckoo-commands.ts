@@ -17,89 +17,92 @@ import {
   simple,
 } from '../../resp/reply.js';
 import type { Txn, View } from '../../slot/model/txn.js';
-import { isWord } from '../core/arguments.js';
-import { type Args, CommandError, type ReadRow, type WriteRow } from '../core/command-spec.js';
-import { CHANGE_KEY, DELETE_KEY, INSERT_KEY, READ_KEY } from '../core/key-specs.js';
+import { isKeyword } from '../core/arguments.js';
+import { type Args, CommandError, type ReadCommand, type WriteCommand } from '../core/command-spec.js';
+import { DELETE_KEY, INSERT_KEY, READ_KEY, READ_UPDATE_KEY } from '../core/key-specs.js';
 import {
   checkArity,
-  checkKind,
-  checkThere,
-  commonOf,
+  commonSpecFields,
+  existsAsKind,
+  findOptionValue,
   NOT_FOUND,
-  optionAt,
-  wholeArgument,
+  numberArgument,
+  requireKey,
 } from './arguments.js';
 import {
-  bytesOf,
   CuckooFilter,
-  type CuckooHead,
-  cuckooOf,
+  type CuckooHeader,
+  decodeCuckooHeader,
   EditableCuckooFilter,
-  encodeCuckoo,
+  encodeCuckooHeader,
   filtersMax,
-  HEAD_BYTES,
-  isSound,
-  type Outcome,
-  powerAbove,
-  RANGES,
+  HEADER_BYTES,
+  type InsertOutcome,
+  isValidCuckooHeader,
+  nextPowerOfTwo,
+  OPTION_LIMITS,
+  totalBucketBytes,
 } from './cuckoo-filter.js';
-import { cuckooBytes } from './cuckoo-serialization.js';
-import { NO_ROOM } from './size-limits.js';
+import { cuckooMemoryUsage } from './cuckoo-serialization.js';
+import { EXPANSION_TOO_LARGE } from './size-limits.js';
 
 const KIND = 'MBbloomCF';
-const DEFAULTS = { capacity: 1024, bucketSize: 2, moves: 20, growth: 1 } as const;
+const DEFAULTS = { capacity: 1024, bucketSize: 2, maxIterations: 20, expansion: 1 } as const;
 const CAPACITY_MIN = 4;
 /** What CF.SCANDUMP gives at once. */
 const CHUNK_BYTES = 16 * 1024 * 1024;
 
-const CHANGES = commonOf('cuckoo', '1.0.0', ['write', 'denyoom']);
-const READS = commonOf('cuckoo', '1.0.0', ['readonly', 'fast']);
+const WRITE_SPEC = commonSpecFields('cuckoo', '1.0.0', ['write', 'denyoom']);
+const READ_SPEC = commonSpecFields('cuckoo', '1.0.0', ['readonly', 'fast']);
 
-function newHead(capacity: number, options: Pick<CuckooHead, 'bucketSize' | 'moves' | 'growth'>): CuckooHead {
-  const buckets = Math.max(1, powerAbove(Math.floor(capacity / options.bucketSize)));
-  const growth = powerAbove(options.growth);
-  const head = { ...options, growth, elements: 0, deleted: 0, filters: 1, buckets };
+function createHeader(
+  capacity: number,
+  options: Pick<CuckooHeader, 'bucketSize' | 'maxIterations' | 'expansion'>,
+): CuckooHeader {
+  const buckets = Math.max(1, nextPowerOfTwo(Math.floor(capacity / options.bucketSize)));
+  const expansion = nextPowerOfTwo(options.expansion);
+  const head = { ...options, expansion, elements: 0, deleted: 0, filters: 1, buckets };
   if (capacity < 2 * options.bucketSize) throw new CommandError('ERR Could not create filter');
   return head;
 }
 
-function reservedHead(args: Args): CuckooHead {
+function parseReserveOptions(args: Args): CuckooHeader {
   checkArity(args.length % 2 === 1, 'cf.reserve');
-  const capacity = wholeArgument(args[2], 'Bad capacity');
-  const option = (word: string, most: number, least: number, otherwise: number): number => {
-    const at = optionAt(args, word.toLowerCase(), 3);
-    if (at === undefined) return otherwise;
-    const value = wholeArgument(args[at], `Couldn't parse ${word}`);
-    if (value < least || value > most)
-      throw new CommandError(`${word}: value must be in the range [${least}, ${most}]`);
+  const capacity = numberArgument(args[2], 'Bad capacity');
+  const option = (keyword: string, max: number, min: number, fallback: number): number => {
+    const at = findOptionValue(args, keyword.toLowerCase(), 3);
+    if (at === undefined) return fallback;
+    const value = numberArgument(args[at], `Couldn't parse ${keyword}`);
+    if (value < min || value > max)
+      throw new CommandError(`${keyword}: value must be in the range [${min}, ${max}]`);
     return value;
   };
-  const moves = option('MAXITERATIONS', RANGES.moves, 1, DEFAULTS.moves);
-  const bucketSize = option('BUCKETSIZE', RANGES.bucket, 1, DEFAULTS.bucketSize);
-  const growth = option('EXPANSION', RANGES.growth, 0, DEFAULTS.growth);
-  if (2 * bucketSize > capacity || capacity > RANGES.capacity)
-    throw new CommandError(`Capacity must be in the range [2 * BUCKETSIZE, ${RANGES.capacity}]`);
-  return newHead(capacity, { bucketSize, moves, growth });
+  const maxIterations = option('MAXITERATIONS', OPTION_LIMITS.maxIterations, 1, DEFAULTS.maxIterations);
+  const bucketSize = option('BUCKETSIZE', OPTION_LIMITS.bucket, 1, DEFAULTS.bucketSize);
+  const expansion = option('EXPANSION', OPTION_LIMITS.expansion, 0, DEFAULTS.expansion);
+  if (2 * bucketSize > capacity || capacity > OPTION_LIMITS.capacity)
+    throw new CommandError(`Capacity must be in the range [2 * BUCKETSIZE, ${OPTION_LIMITS.capacity}]`);
+  return createHeader(capacity, { bucketSize, maxIterations, expansion });
 }
 
 const reserve = {
-  ...CHANGES,
+  ...WRITE_SPEC,
   name: 'cf.reserve',
   summary: 'Creates a new cuckoo filter.',
   complexity: 'O(1)',
   arity: -3,
   keys: INSERT_KEY,
-  validate: (args: Args) => void reservedHead(args),
+  validate: (args: Args) => void parseReserveOptions(args),
   write(txn, args) {
     const key = args[1]!;
-    if (checkKind(txn, key, KIND)) throw new CommandError('ERR item exists');
-    const head = reservedHead(args);
-    txn.editSparseBytes(key, KIND).save(encodeCuckoo(head), bytesOf(head));
+    if (existsAsKind(txn, key, KIND)) throw new CommandError('ERR item exists');
+    const head = parseReserveOptions(args);
+    txn.editSparseBytes(key, KIND).save(encodeCuckooHeader(head), totalBucketBytes(head));
     return OK;
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
-interface Insertion {
+interface InsertOptions {
   /** undefined: the filter has to be there. */
   readonly capacity: number | undefined;
   readonly elements: Args;
@@ -107,59 +110,66 @@ interface Insertion {
   readonly onlyNew: boolean;
 }
 
-function insertAll(txn: Txn, key: Buffer, { capacity, elements, onlyNew }: Insertion): readonly Outcome[] {
-  const isThere = checkKind(txn, key, KIND);
-  if (!isThere && capacity === undefined) throw new CommandError(NOT_FOUND);
+function insertAll(
+  txn: Txn,
+  key: Buffer,
+  { capacity, elements, onlyNew }: InsertOptions,
+): readonly InsertOutcome[] {
+  const keyExists = existsAsKind(txn, key, KIND);
+  if (!keyExists && capacity === undefined) throw new CommandError(NOT_FOUND);
   const bytes = txn.editSparseBytes(key, KIND);
-  const before = isThere ? cuckooOf(bytes.head!) : newHead(capacity!, DEFAULTS);
+  const before = keyExists ? decodeCuckooHeader(bytes.head!) : createHeader(capacity!, DEFAULTS);
   if (before.filters >= filtersMax) throw new CommandError('Maximum expansions reached');
   const filter = new EditableCuckooFilter(before, bytes);
   const outcomes = elements.map((element) =>
-    onlyNew && filter.holds(element) ? 'there' : filter.add(element),
+    onlyNew && filter.contains(element) ? 'there' : filter.add(element),
   );
-  if (filter.head !== before || !isThere) bytes.save(encodeCuckoo(filter.head), bytesOf(filter.head));
+  if (filter.head !== before || !keyExists)
+    bytes.save(encodeCuckooHeader(filter.head), totalBucketBytes(filter.head));
   return outcomes;
 }
 
 function addOne(txn: Txn, args: Args, onlyNew: boolean): Reply {
   const [outcome] = insertAll(txn, args[1]!, { capacity: DEFAULTS.capacity, elements: [args[2]!], onlyNew });
   if (outcome === 'full') return error('Filter is full');
-  if (outcome === 'too large') return error(NO_ROOM);
+  if (outcome === 'too large') return error(EXPANSION_TOO_LARGE);
   return boolean(outcome === 'added');
 }
 
 const add = {
-  ...CHANGES,
+  ...WRITE_SPEC,
   name: 'cf.add',
   summary: "Adds an element to a cuckoo filter. Creates the filter if it doesn't exist.",
   complexity: 'O(k + i), where k is the number of filters and i the number of moves.',
   arity: 3,
   keys: INSERT_KEY,
   write: (txn, args) => addOne(txn, args, false),
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 const addnx = {
   ...add,
   name: 'cf.addnx',
   summary: "Adds an element to a cuckoo filter if it isn't there. Creates the filter if it doesn't exist.",
   write: (txn, args) => addOne(txn, args, true),
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
-function insertion(args: Args, name: string, onlyNew: boolean): Insertion {
+function parseInsertOptions(args: Args, name: string, onlyNew: boolean): InsertOptions {
   let capacity: number = DEFAULTS.capacity;
-  let creates = true;
+  let mayCreate = true;
   for (let at = 2; at < args.length; at++) {
-    const word = args[at]!;
-    if (isWord(word, 'items')) {
+    const keyword = args[at]!;
+    if (isKeyword(keyword, 'items')) {
       checkArity(at + 1 < args.length, name);
-      return { capacity: creates ? capacity : undefined, elements: args.slice(at + 1), onlyNew };
+      return { capacity: mayCreate ? capacity : undefined, elements: args.slice(at + 1), onlyNew };
     }
-    if (isWord(word, 'nocreate')) creates = false;
-    else if (isWord(word, 'capacity')) {
+    if (isKeyword(keyword, 'nocreate')) mayCreate = false;
+    else if (isKeyword(keyword, 'capacity')) {
       checkArity(++at < args.length, name);
-      capacity = wholeArgument(args[at], 'Bad capacity');
-      if (capacity < CAPACITY_MIN || capacity > RANGES.capacity)
-        throw new CommandError(`Capacity must be in the range [cf-bucket-size * 2, ${RANGES.capacity}]`);
+      capacity = numberArgument(args[at], 'Bad capacity');
+      if (capacity < CAPACITY_MIN || capacity > OPTION_LIMITS.capacity)
+        throw new CommandError(
+          `Capacity must be in the range [cf-bucket-size * 2, ${OPTION_LIMITS.capacity}]`,
+        );
     } else throw new CommandError('Unknown argument received');
   }
   checkArity(false, name);
@@ -167,218 +177,224 @@ function insertion(args: Args, name: string, onlyNew: boolean): Insertion {
 }
 
 const insert = {
-  ...CHANGES,
+  ...WRITE_SPEC,
   name: 'cf.insert',
   summary:
     "Adds one or more elements to a cuckoo filter. Creates the filter with the capacity if it doesn't exist.",
   complexity: 'O(n * (k + i)), where n is the number of elements, k that of filters and i that of moves.',
   arity: -4,
   keys: INSERT_KEY,
-  validate: (args: Args) => void insertion(args, 'cf.insert', false),
+  validate: (args: Args) => void parseInsertOptions(args, 'cf.insert', false),
   write(txn, args) {
-    const outcomes = insertAll(txn, args[1]!, insertion(args, 'cf.insert', false));
-    const noRoom = either(integer(-1), boolean(false));
-    return array(outcomes.map((outcome) => (outcome === 'added' ? boolean(true) : noRoom)));
+    const outcomes = insertAll(txn, args[1]!, parseInsertOptions(args, 'cf.insert', false));
+    const fullReply = either(integer(-1), boolean(false));
+    return array(outcomes.map((outcome) => (outcome === 'added' ? boolean(true) : fullReply)));
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 const insertnx = {
   ...insert,
   name: 'cf.insertnx',
   summary:
     "Adds those elements to a cuckoo filter that aren't there. Creates the filter with the capacity if it doesn't exist.",
-  validate: (args: Args) => void insertion(args, 'cf.insertnx', true),
+  validate: (args: Args) => void parseInsertOptions(args, 'cf.insertnx', true),
   write(txn, args) {
-    const numbers: Readonly<Record<Outcome, number>> = { added: 1, there: 0, full: -1, 'too large': -1 };
-    const outcomes = insertAll(txn, args[1]!, insertion(args, 'cf.insertnx', true));
-    return array(outcomes.map((outcome) => integer(numbers[outcome])));
+    const codes: Readonly<Record<InsertOutcome, number>> = { added: 1, there: 0, full: -1, 'too large': -1 };
+    const outcomes = insertAll(txn, args[1]!, parseInsertOptions(args, 'cf.insertnx', true));
+    return array(outcomes.map((outcome) => integer(codes[outcome])));
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 /** undefined: there is none. A key of another type holds nothing, as in Redis. */
-function filterAt(view: View, key: Buffer): CuckooFilter | undefined {
+function openFilter(view: View, key: Buffer): CuckooFilter | undefined {
   if (view.get(key)?.kind !== KIND) return undefined;
   const bytes = view.sparseBytes(key, KIND);
-  return new CuckooFilter(cuckooOf(bytes.head!), bytes);
+  return new CuckooFilter(decodeCuckooHeader(bytes.head!), bytes);
 }
 
 const exists = {
-  ...READS,
+  ...READ_SPEC,
   name: 'cf.exists',
   summary: 'Determines whether an element is in a cuckoo filter.',
   complexity: 'O(k), where k is the number of filters.',
   arity: 3,
   keys: READ_KEY,
-  read: (view, args) => boolean(filterAt(view, args[1]!)?.holds(args[2]!) === true),
-} as const satisfies ReadRow;
+  read: (view, args) => boolean(openFilter(view, args[1]!)?.contains(args[2]!) === true),
+} as const satisfies ReadCommand;
 
 const mexists = {
-  ...READS,
+  ...READ_SPEC,
   name: 'cf.mexists',
   summary: 'Determines whether one or more elements are in a cuckoo filter.',
   complexity: 'O(k * n), where k is the number of filters and n that of elements.',
   arity: -3,
   keys: READ_KEY,
   read(view, args) {
-    const filter = filterAt(view, args[1]!);
-    return array(args.slice(2).map((element) => boolean(filter?.holds(element) === true)));
+    const filter = openFilter(view, args[1]!);
+    return array(args.slice(2).map((element) => boolean(filter?.contains(element) === true)));
   },
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 const count = {
-  ...READS,
+  ...READ_SPEC,
   name: 'cf.count',
   summary: 'Returns an estimate of how often an element is in a cuckoo filter.',
   complexity: 'O(k), where k is the number of filters.',
   arity: 3,
   keys: READ_KEY,
-  read: (view, args) => integer(filterAt(view, args[1]!)?.count(args[2]!) ?? 0),
-} as const satisfies ReadRow;
+  read: (view, args) => integer(openFilter(view, args[1]!)?.count(args[2]!) ?? 0),
+} as const satisfies ReadCommand;
 
 /** Runs `change` on the filter, and keeps what it did. */
-function edited<Result>(
+function editFilter<Result>(
   txn: Txn,
   key: Buffer,
-  missing: string,
+  notFoundMessage: string,
   change: (filter: EditableCuckooFilter) => Result,
 ): Result {
-  if (txn.get(key)?.kind !== KIND) throw new CommandError(missing);
+  if (txn.get(key)?.kind !== KIND) throw new CommandError(notFoundMessage);
   const bytes = txn.editSparseBytes(key, KIND);
-  const filter = new EditableCuckooFilter(cuckooOf(bytes.head!), bytes);
+  const filter = new EditableCuckooFilter(decodeCuckooHeader(bytes.head!), bytes);
   const { head } = filter;
   const result = change(filter);
-  if (filter.head !== head) bytes.save(encodeCuckoo(filter.head), bytesOf(filter.head));
+  if (filter.head !== head) bytes.save(encodeCuckooHeader(filter.head), totalBucketBytes(filter.head));
   return result;
 }
 
 const del = {
-  ...commonOf('cuckoo', '1.0.0', ['write', 'fast']),
+  ...commonSpecFields('cuckoo', '1.0.0', ['write', 'fast']),
   name: 'cf.del',
   summary: 'Deletes an element from a cuckoo filter.',
   complexity: 'O(k), where k is the number of filters.',
   arity: 3,
   keys: DELETE_KEY,
-  write: (txn, args) => boolean(edited(txn, args[1]!, 'Not found', (filter) => filter.delete(args[2]!))),
-} as const satisfies WriteRow;
+  write: (txn, args) => boolean(editFilter(txn, args[1]!, 'Not found', (filter) => filter.delete(args[2]!))),
+} as const satisfies WriteCommand;
 
 const compact = {
-  ...commonOf('cuckoo', '1.0.0', ['write']),
+  ...commonSpecFields('cuckoo', '1.0.0', ['write']),
   name: 'cf.compact',
   summary: 'Moves the elements of a cuckoo filter into as few filters as hold them.',
   complexity: 'O(n), where n is the number of places in all filters.',
   arity: 2,
-  keys: CHANGE_KEY,
+  keys: READ_UPDATE_KEY,
   write(txn, args) {
-    edited(txn, args[1]!, 'Cuckoo filter was not found', (filter) => filter.compact(true));
+    editFilter(txn, args[1]!, 'Cuckoo filter was not found', (filter) => filter.compact(true));
     return OK;
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
-function headAt(view: View, key: Buffer): CuckooHead {
-  checkThere(view, key, KIND);
-  return cuckooOf(view.sparseBytes(key, KIND).head!);
+function readHeader(view: View, key: Buffer): CuckooHeader {
+  requireKey(view, key, KIND);
+  return decodeCuckooHeader(view.sparseBytes(key, KIND).head!);
 }
 
 const info = {
-  ...READS,
+  ...READ_SPEC,
   name: 'cf.info',
   summary: 'Returns information about a cuckoo filter.',
   complexity: 'O(1)',
   arity: 2,
   keys: READ_KEY,
   read(view, args) {
-    const head = headAt(view, args[1]!);
-    const figures: readonly (readonly [string, number])[] = [
-      ['Size', cuckooBytes(head)],
+    const head = readHeader(view, args[1]!);
+    const stats: readonly (readonly [string, number])[] = [
+      ['Size', cuckooMemoryUsage(head)],
       ['Number of buckets', head.buckets],
       ['Number of filters', head.filters],
       ['Number of items inserted', head.elements],
       ['Number of items deleted', head.deleted],
       ['Bucket size', head.bucketSize],
-      ['Expansion rate', head.growth],
-      ['Max iterations', head.moves],
+      ['Expansion rate', head.expansion],
+      ['Max iterations', head.maxIterations],
     ];
-    return map(figures.map(([name, value]) => [simple(name), integer(value)]));
+    return map(stats.map(([name, value]) => [simple(name), integer(value)]));
   },
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 const debug = {
-  ...READS,
+  ...READ_SPEC,
   name: 'cf.debug',
   summary: 'Returns what a cuckoo filter is made of.',
   complexity: 'O(1)',
   arity: 2,
   keys: READ_KEY,
   read(view, args) {
-    const { bucketSize, buckets, elements, deleted, filters, moves, growth } = headAt(view, args[1]!);
+    const { bucketSize, buckets, elements, deleted, filters, maxIterations, expansion } = readHeader(
+      view,
+      args[1]!,
+    );
     return bulk(
-      `bktsize:${bucketSize} buckets:${buckets} items:${elements} deletes:${deleted} filters:${filters} max_iterations:${moves} expansion:${growth}`,
+      `bktsize:${bucketSize} buckets:${buckets} items:${elements} deletes:${deleted} filters:${filters} max_iterations:${maxIterations} expansion:${expansion}`,
     );
   },
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 const scandump = {
-  ...READS,
+  ...READ_SPEC,
   name: 'cf.scandump',
   summary: 'Begins an incremental save of a cuckoo filter, or goes on with it.',
   complexity: 'O(n), where n is the capacity.',
   arity: 3,
   keys: READ_KEY,
   read(view, args) {
-    const at = wholeArgument(args[2], 'Invalid position');
+    const at = numberArgument(args[2], 'Invalid position');
     if (at < 0) throw new CommandError('Invalid position');
-    const head = headAt(view, args[1]!);
+    const head = readHeader(view, args[1]!);
     const from = at - 1;
-    if (head.elements === 0 || from >= bytesOf(head)) return array([integer(0), NULL]);
+    if (head.elements === 0 || from >= totalBucketBytes(head)) return array([integer(0), NULL]);
     const value = view.sparseBytes(args[1]!, KIND);
     if (at === 0) return array([integer(1), bulk(value.head!)]);
-    const to = Math.min(endOfFilter(head, from), from + CHUNK_BYTES);
+    const to = Math.min(subFilterEnd(head, from), from + CHUNK_BYTES);
     return array([integer(to + 1), bulk(value.slice(from, to))]);
   },
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 /** Where the filter ends that the place is in. */
-function endOfFilter(head: CuckooHead, place: number): number {
+function subFilterEnd(head: CuckooHeader, offset: number): number {
   let filters = 1;
-  while (bytesOf({ ...head, filters }) <= place) filters++;
-  return bytesOf({ ...head, filters });
+  while (totalBucketBytes({ ...head, filters }) <= offset) filters++;
+  return totalBucketBytes({ ...head, filters });
 }
 
 const loadchunk = {
-  ...CHANGES,
+  ...WRITE_SPEC,
   name: 'cf.loadchunk',
   summary: 'Restores a cuckoo filter that was saved with CF.SCANDUMP.',
   complexity: 'O(n), where n is the capacity.',
   arity: 4,
-  keys: CHANGE_KEY,
+  keys: READ_UPDATE_KEY,
   validate(args: Args) {
-    if (wholeArgument(args[2], 'Invalid position') === 0) throw new CommandError('Invalid position');
+    if (numberArgument(args[2], 'Invalid position') === 0) throw new CommandError('Invalid position');
   },
   write(txn, args) {
     const [, key, cursor, data] = args as [Buffer, Buffer, Buffer, Buffer];
-    const behind = wholeArgument(cursor, 'Invalid position');
-    const isThere = checkKind(txn, key, KIND);
+    const endCursor = numberArgument(cursor, 'Invalid position');
+    const keyExists = existsAsKind(txn, key, KIND);
     const value = txn.editSparseBytes(key, KIND);
-    if (behind === 1) {
-      if (isThere) throw new CommandError('ERR item exists');
-      if (data.length !== HEAD_BYTES) throw new CommandError('Invalid header');
-      if (!isSound(cuckooOf(data))) throw new CommandError("Couldn't create filter!");
-      value.save(data, bytesOf(cuckooOf(data)));
+    if (endCursor === 1) {
+      if (keyExists) throw new CommandError('ERR item exists');
+      if (data.length !== HEADER_BYTES) throw new CommandError('Invalid header');
+      if (!isValidCuckooHeader(decodeCuckooHeader(data))) throw new CommandError("Couldn't create filter!");
+      value.save(data, totalBucketBytes(decodeCuckooHeader(data)));
       return OK;
     }
-    if (!isThere) throw new CommandError(NOT_FOUND);
-    const from = behind - data.length - 1;
-    const head = cuckooOf(value.head!);
+    if (!keyExists) throw new CommandError(NOT_FOUND);
+    const from = endCursor - data.length - 1;
+    const head = decodeCuckooHeader(value.head!);
     const fits =
-      data.length > 0 && from >= 0 && from < bytesOf(head) && from + data.length <= endOfFilter(head, from);
+      data.length > 0 &&
+      from >= 0 &&
+      from < totalBucketBytes(head) &&
+      from + data.length <= subFilterEnd(head, from);
     if (!fits) throw new CommandError("Couldn't load chunk!");
     value.write(from, data);
     value.save(value.head!);
     return OK;
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
-export const cuckooRows = [
+export const cuckooCommands = [
   reserve,
   add,
   addnx,

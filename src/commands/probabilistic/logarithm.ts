@@ -26,8 +26,8 @@ export function logarithm(value: number): number {
   const x = fraction - 1;
   const s = x / (2 + x);
   const square = s * s;
-  let rest = 0;
-  for (let term = TERMS; term > 0; term--) rest = square * (rest + 2 / (2 * term + 1));
+  let series = 0;
+  for (let term = TERMS; term > 0; term--) series = square * (series + 2 / (2 * term + 1));
   const half = (x * x) / 2;
-  return exponent * LN2_HIGH - (half - (s * (half + rest) + exponent * LN2_LOW) - x);
+  return exponent * LN2_HIGH - (half - (s * (half + series) + exponent * LN2_LOW) - x);
 }

@@ -2,16 +2,16 @@
 const STEP = 65536;
 
 /** `divisor`: up to 2^37. */
-export function remainderOf(high: number, low: number, divisor: number): number {
-  const first = rest(high >>> 0, divisor);
-  const second = rest(first * STEP + (low >>> 16), divisor);
-  return rest(second * STEP + (low & 0xffff), divisor);
+export function mod64(high: number, low: number, divisor: number): number {
+  const first = mod(high >>> 0, divisor);
+  const second = mod(first * STEP + (low >>> 16), divisor);
+  return mod(second * STEP + (low & 0xffff), divisor);
 }
 
 /** As `%`, which for doubles is a call out of JavaScript. */
-function rest(value: number, divisor: number): number {
-  const left = value - Math.floor(value / divisor) * divisor;
+function mod(value: number, divisor: number): number {
+  const remainder = value - Math.floor(value / divisor) * divisor;
   // The quotient may have been rounded to its next neighbour.
-  if (left < 0) return left + divisor;
-  return left >= divisor ? left - divisor : left;
+  if (remainder < 0) return remainder + divisor;
+  return remainder >= divisor ? remainder - divisor : remainder;
 }

@@ -10,8 +10,8 @@ export const filterBytesMax = 2 ** 31;
 export const sketchBytesMax = 64 * 1024 * 1024;
 
 /** `what`: Redis' words for a value that it has no memory for. */
-export function tooLarge(what: string, bytesMax: number): CommandError {
-  return new CommandError(`${what}: it may take at most ${bytesMax / 1024 / 1024} MiB`);
+export function tooLarge(redisMessage: string, bytesMax: number): CommandError {
+  return new CommandError(`${redisMessage}: it may take at most ${bytesMax / 1024 / 1024} MiB`);
 }
 
 export function filterTooLarge(): CommandError {
@@ -19,15 +19,15 @@ export function filterTooLarge(): CommandError {
 }
 
 /** Where an element would need one more filter. */
-export const NO_ROOM = tooLarge('ERR problem inserting into filter', filterBytesMax).message;
+export const EXPANSION_TOO_LARGE = tooLarge('ERR problem inserting into filter', filterBytesMax).message;
 
 /** As much as RESTORE takes. */
-const dumpedBytesMax = 128 * 1024 * 1024;
+const dumpBytesMax = 128 * 1024 * 1024;
 
 /** Refuses filters that are too large for one serialized value. */
-export function checkDumped(lengthBytes: number): void {
-  if (lengthBytes > dumpedBytesMax)
+export function checkDumpSize(lengthBytes: number): void {
+  if (lengthBytes > dumpBytesMax)
     throw new CommandError(
-      `ERR the filter has more than ${dumpedBytesMax / 1024 / 1024} MiB: SCANDUMP and LOADCHUNK copy it in parts`,
+      `ERR the filter has more than ${dumpBytesMax / 1024 / 1024} MiB: SCANDUMP and LOADCHUNK copy it in parts`,
     );
 }

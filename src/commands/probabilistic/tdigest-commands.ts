@@ -7,38 +7,45 @@
 import { array, double, integer, map, OK, type Reply, simple } from '../../resp/reply.js';
 import type { View } from '../../slot/model/txn.js';
 import { maxOf } from '../../util/lists.js';
-import { isWord } from '../core/arguments.js';
-import { type Args, CommandError, type ReadRow, type WriteRow } from '../core/command-spec.js';
+import { isKeyword } from '../core/arguments.js';
+import { type Args, CommandError, type ReadCommand, type WriteCommand } from '../core/command-spec.js';
 import { countedKeys, INSERT_KEY, keyAt, keys, READ_KEY, UPDATE_KEY } from '../core/key-specs.js';
-import { checkArity, checkKind, checkThere, commonOf, doubleArgument, wholeArgument } from './arguments.js';
 import {
-  addTo,
+  checkArity,
+  commonSpecFields,
+  doubleArgument,
+  existsAsKind,
+  numberArgument,
+  requireKey,
+} from './arguments.js';
+import {
+  addCentroids,
   CENTROID_BYTES,
-  capacityOf,
-  combined,
-  type DigestHead,
-  digestOf,
-  emptyDigest,
+  cdf,
+  centroidCapacity,
+  decodeTDigestHeader,
+  emptyTDigest,
   encodeCentroids,
-  encodeDigest,
-  type Merged,
-  meanBetween,
+  encodeTDigestHeader,
+  type MergedTDigest,
   merged,
-  shareBelow,
-  sizeOf,
-  valueAt,
+  mergeTDigests,
+  quantile,
+  type TDigestHeader,
+  totalWeight,
+  trimmedMeanOf,
 } from './tdigest.js';
-import { compressionMax, digestBytes } from './tdigest-serialization.js';
+import { compressionMax, tdigestMemoryUsage } from './tdigest-serialization.js';
 
 const KIND = 'TDIS-TYPE';
-const MISSING = 'ERR T-Digest: key does not exist';
-const COMPRESSION = 100;
+const NO_SUCH_KEY = 'ERR T-Digest: key does not exist';
+const DEFAULT_COMPRESSION = 100;
 
-const CHANGES = commonOf('tdigest', '2.4.0', ['write', 'denyoom']);
-const READS = commonOf('tdigest', '2.4.0', ['readonly']);
+const WRITE_SPEC = commonSpecFields('tdigest', '2.4.0', ['write', 'denyoom']);
+const READ_SPEC = commonSpecFields('tdigest', '2.4.0', ['readonly']);
 
-function compressionAt(bytes: Buffer | undefined): number {
-  const compression = wholeArgument(bytes, 'ERR T-Digest: error parsing compression parameter');
+function parseCompression(bytes: Buffer | undefined): number {
+  const compression = numberArgument(bytes, 'ERR T-Digest: error parsing compression parameter');
   if (compression <= 0)
     throw new CommandError('ERR T-Digest: compression parameter needs to be a positive integer');
   if (compression > compressionMax)
@@ -46,47 +53,47 @@ function compressionAt(bytes: Buffer | undefined): number {
   return compression;
 }
 
-function givenCompression(args: Args): number {
+function parseCreateOptions(args: Args): number {
   checkArity(args.length === 2 || args.length === 4, 'tdigest.create');
-  if (args.length === 2) return COMPRESSION;
-  if (!isWord(args[2]!, 'compression')) throw new CommandError('ERR T-Digest: wrong keyword');
-  return compressionAt(args[3]);
+  if (args.length === 2) return DEFAULT_COMPRESSION;
+  if (!isKeyword(args[2]!, 'compression')) throw new CommandError('ERR T-Digest: wrong keyword');
+  return parseCompression(args[3]);
 }
 
 const create = {
-  ...CHANGES,
+  ...WRITE_SPEC,
   name: 'tdigest.create',
   summary: 'Creates a t-digest.',
   complexity: 'O(1)',
   arity: -2,
   keys: INSERT_KEY,
-  validate: (args: Args) => void givenCompression(args),
+  validate: (args: Args) => void parseCreateOptions(args),
   write(txn, args) {
     const key = args[1]!;
-    if (checkKind(txn, key, KIND)) throw new CommandError('ERR T-Digest: key already exists');
-    const compression = givenCompression(args);
-    const length = CENTROID_BYTES * capacityOf(compression);
-    txn.editSparseBytes(key, KIND).save(encodeDigest(emptyDigest(compression)), length);
+    if (existsAsKind(txn, key, KIND)) throw new CommandError('ERR T-Digest: key already exists');
+    const compression = parseCreateOptions(args);
+    const length = CENTROID_BYTES * centroidCapacity(compression);
+    txn.editSparseBytes(key, KIND).save(encodeTDigestHeader(emptyTDigest(compression)), length);
     return OK;
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 const reset = {
-  ...CHANGES,
+  ...WRITE_SPEC,
   name: 'tdigest.reset',
   summary: 'Empties a t-digest.',
   complexity: 'O(1)',
   arity: 2,
   keys: UPDATE_KEY,
   write(txn, args) {
-    checkThere(txn, args[1]!, KIND, MISSING);
+    requireKey(txn, args[1]!, KIND, NO_SUCH_KEY);
     const value = txn.editSparseBytes(args[1]!, KIND);
-    value.save(encodeDigest(emptyDigest(digestOf(value.head!).compression)));
+    value.save(encodeTDigestHeader(emptyTDigest(decodeTDigestHeader(value.head!).compression)));
     return OK;
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
-function observations(args: Args): readonly number[] {
+function parseObservations(args: Args): readonly number[] {
   return args.slice(2).map((bytes) => {
     const value = doubleArgument(bytes, 'ERR T-Digest: error parsing val parameter');
     if (!Number.isFinite(value))
@@ -96,114 +103,119 @@ function observations(args: Args): readonly number[] {
 }
 
 const add = {
-  ...CHANGES,
+  ...WRITE_SPEC,
   name: 'tdigest.add',
   summary: 'Adds one or more observations to a t-digest.',
   complexity: 'O(n), where n is the number of observations.',
   arity: -3,
   keys: UPDATE_KEY,
-  validate: (args: Args) => void observations(args),
+  validate: (args: Args) => void parseObservations(args),
   write(txn, args) {
-    checkThere(txn, args[1]!, KIND, MISSING);
+    requireKey(txn, args[1]!, KIND, NO_SUCH_KEY);
     const value = txn.editSparseBytes(args[1]!, KIND);
-    const added = observations(args).map((mean) => ({ mean, weight: 1 }));
-    value.save(encodeDigest(checked(addTo(digestOf(value.head!), value, added))));
+    const added = parseObservations(args).map((mean) => ({ mean, weight: 1 }));
+    value.save(
+      encodeTDigestHeader(checkOverflow(addCentroids(decodeTDigestHeader(value.head!), value, added))),
+    );
     return OK;
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 /** What Redis counts in 64 bits. */
 const WEIGHT_MAX = 2 ** 63;
 
-function checked(head: DigestHead): DigestHead {
-  if (!(sizeOf(head) < WEIGHT_MAX)) throw new CommandError('ERR T-Digest: overflow detected');
+function checkOverflow(head: TDigestHeader): TDigestHeader {
+  if (!(totalWeight(head) < WEIGHT_MAX)) throw new CommandError('ERR T-Digest: overflow detected');
   return head;
 }
 
-interface Merging {
+interface MergeOptions {
   readonly sources: readonly Buffer[];
   readonly compression: number | undefined;
   readonly overrides: boolean;
 }
 
-function mergingOf(args: Args): Merging {
-  const count = wholeArgument(args[2], 'ERR T-Digest: error parsing numkeys');
+function parseMergeOptions(args: Args): MergeOptions {
+  const count = numberArgument(args[2], 'ERR T-Digest: error parsing numkeys');
   if (count <= 0) throw new CommandError('ERR T-Digest: numkeys needs to be a positive integer');
   checkArity(count <= args.length - 3, 'tdigest.merge');
   const sources = args.slice(3, 3 + count);
   let compression: number | undefined;
   let overrides = false;
   for (let at = 3 + count; at < args.length; at++) {
-    if (isWord(args[at]!, 'override')) overrides = true;
-    else if (isWord(args[at]!, 'compression')) {
+    if (isKeyword(args[at]!, 'override')) overrides = true;
+    else if (isKeyword(args[at]!, 'compression')) {
       checkArity(++at < args.length, 'tdigest.merge');
-      compression = compressionAt(args[at]);
+      compression = parseCompression(args[at]);
     } else throw new CommandError('ERR T-Digest: wrong keyword');
   }
   return { sources, compression, overrides };
 }
 
-function digestAt(view: View, key: Buffer): Merged {
-  checkThere(view, key, KIND, MISSING);
+function readTDigest(view: View, key: Buffer): MergedTDigest {
+  requireKey(view, key, KIND, NO_SUCH_KEY);
   const value = view.sparseBytes(key, KIND);
-  return merged(digestOf(value.head!), value);
+  return merged(decodeTDigestHeader(value.head!), value);
 }
 
 const merge = {
-  ...CHANGES,
+  ...WRITE_SPEC,
   name: 'tdigest.merge',
   summary: 'Merges one or more t-digests into another one, which need not be there.',
   complexity: 'O(n * k), where n is the number of t-digests and k that of their centroids.',
   arity: -4,
   keys: keys(keyAt(1, 'RW', 'update'), countedKeys(2, ['RO', 'access'])),
-  validate: (args: Args) => void mergingOf(args),
+  validate: (args: Args) => void parseMergeOptions(args),
   write(txn, args) {
     const key = args[1]!;
-    const { sources, compression, overrides } = mergingOf(args);
+    const { sources, compression, overrides } = parseMergeOptions(args);
     txn.prefetch([key, ...sources]);
-    const before = checkKind(txn, key, KIND) ? digestAt(txn, key) : undefined;
-    const digests = sources.map((source) => digestAt(txn, source));
+    const before = existsAsKind(txn, key, KIND) ? readTDigest(txn, key) : undefined;
+    const digests = sources.map((source) => readTDigest(txn, source));
     const largest = maxOf(digests.map(({ head }) => head.compression));
-    const own = overrides ? undefined : before;
-    const whole = combined(
-      own === undefined ? digests : [own, ...digests],
-      compression ?? own?.head.compression ?? largest,
+    const destination = overrides ? undefined : before;
+    const result = mergeTDigests(
+      destination === undefined ? digests : [destination, ...digests],
+      compression ?? destination?.head.compression ?? largest,
     );
     txn.delete(key);
     const value = txn.editSparseBytes(key, KIND);
-    value.write(0, encodeCentroids(whole.centroids));
-    value.save(encodeDigest(checked(whole.head)), CENTROID_BYTES * capacityOf(whole.head.compression));
+    value.write(0, encodeCentroids(result.centroids));
+    value.save(
+      encodeTDigestHeader(checkOverflow(result.head)),
+      CENTROID_BYTES * centroidCapacity(result.head.compression),
+    );
     return OK;
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
-function endRow(name: 'min' | 'max', which: 'lowest' | 'highest'): ReadRow {
+function extremeCommand(name: 'min' | 'max', which: 'lowest' | 'highest'): ReadCommand {
   return {
-    ...READS,
+    ...READ_SPEC,
     name: `tdigest.${name}`,
     summary: `Returns the ${which} observation of a t-digest.`,
     complexity: 'O(1)',
     arity: 2,
     keys: READ_KEY,
     read(view, args) {
-      checkThere(view, args[1]!, KIND, MISSING);
-      const head = digestOf(view.sparseBytes(args[1]!, KIND).head!);
-      return double(sizeOf(head) > 0 ? head[which] : Number.NaN);
+      requireKey(view, args[1]!, KIND, NO_SUCH_KEY);
+      const head = decodeTDigestHeader(view.sparseBytes(args[1]!, KIND).head!);
+      return double(totalWeight(head) > 0 ? head[which] : Number.NaN);
     },
   };
 }
 
-interface Question {
+interface Query {
   readonly name: string;
   readonly summary: string;
   parse(bytes: Buffer): number;
-  answer(digest: Merged, value: number): Reply;
+  evaluate(digest: MergedTDigest, value: number): Reply;
 }
 
 /** One answer for each argument. */
-function questionRow({ name, summary, parse, answer }: Question): ReadRow {
+function queryCommand({ name, summary, parse, evaluate }: Query): ReadCommand {
   return {
-    ...READS,
+    ...READ_SPEC,
     name: `tdigest.${name}`,
     summary,
     complexity: 'O(n * k), where n is the number of arguments and k that of centroids.',
@@ -211,85 +223,85 @@ function questionRow({ name, summary, parse, answer }: Question): ReadRow {
     keys: READ_KEY,
     validate: (args: Args) => void args.slice(2).map(parse),
     read(view, args) {
-      const digest = digestAt(view, args[1]!);
-      return array(args.slice(2).map((bytes) => answer(digest, parse(bytes))));
+      const digest = readTDigest(view, args[1]!);
+      return array(args.slice(2).map((bytes) => evaluate(digest, parse(bytes))));
     },
   };
 }
 
-function share(bytes: Buffer): number {
+function parseQuantile(bytes: Buffer): number {
   const value = doubleArgument(bytes, 'ERR T-Digest: error parsing quantile');
   if (value < 0 || value > 1) throw new CommandError('ERR T-Digest: quantile should be in [0,1]');
   return value;
 }
 
-function rank(bytes: Buffer): number {
-  const value = wholeArgument(bytes, 'ERR T-Digest: error parsing rank');
+function parseRank(bytes: Buffer): number {
+  const value = numberArgument(bytes, 'ERR T-Digest: error parsing rank');
   if (value < 0) throw new CommandError('ERR T-Digest: rank needs to be non negative');
   return value;
 }
 
-const observation = (bytes: Buffer): number => doubleArgument(bytes, 'ERR T-Digest: error parsing value');
+const parseValue = (bytes: Buffer): number => doubleArgument(bytes, 'ERR T-Digest: error parsing value');
 
 /** How many observations are lower (`isFromTop`: higher), half of those that are equal included; -1 before all, -2 where there are none. */
-function rankOf(digest: Merged, value: number, isFromTop: boolean): number {
-  const size = sizeOf(digest.head);
+function rankOfValue(digest: MergedTDigest, value: number, isFromTop: boolean): number {
+  const size = totalWeight(digest.head);
   if (size === 0) return -2;
   if (value < digest.head.lowest) return isFromTop ? size : -1;
   if (value > digest.head.highest) return isFromTop ? -1 : size;
-  const below = shareBelow(digest, value) * size;
+  const below = cdf(digest, value) * size;
   return isFromTop ? Math.round(size - Math.round(below)) : Math.ceil(below - 0.5);
 }
 
-function valueOfRank(digest: Merged, wanted: number, isFromTop: boolean): number {
+function valueOfRank(digest: MergedTDigest, rank: number, isFromTop: boolean): number {
   const { head } = digest;
-  const size = sizeOf(head);
+  const size = totalWeight(head);
   if (size === 0) return Number.NaN;
-  if (wanted === 0) return isFromTop ? head.highest : head.lowest;
-  if (wanted >= size) return isFromTop ? Number.NEGATIVE_INFINITY : Number.POSITIVE_INFINITY;
-  return valueAt(digest, (isFromTop ? size - wanted - 1 : wanted) / size);
+  if (rank === 0) return isFromTop ? head.highest : head.lowest;
+  if (rank >= size) return isFromTop ? Number.NEGATIVE_INFINITY : Number.POSITIVE_INFINITY;
+  return quantile(digest, (isFromTop ? size - rank - 1 : rank) / size);
 }
 
-const questions: readonly Question[] = [
+const queries: readonly Query[] = [
   {
     name: 'quantile',
     summary: 'Returns the values below which these shares of all observations lie.',
-    parse: share,
-    answer: (digest, value) => double(valueAt(digest, value)),
+    parse: parseQuantile,
+    evaluate: (digest, value) => double(quantile(digest, value)),
   },
   {
     name: 'cdf',
     summary: 'Returns the shares of all observations that lie below these values.',
     parse: (bytes) => doubleArgument(bytes, 'ERR T-Digest: error parsing cdf'),
-    answer: (digest, value) => double(shareBelow(digest, value)),
+    evaluate: (digest, value) => double(cdf(digest, value)),
   },
   {
     name: 'rank',
     summary: 'Returns how many observations lie below these values.',
-    parse: observation,
-    answer: (digest, value) => integer(rankOf(digest, value, false)),
+    parse: parseValue,
+    evaluate: (digest, value) => integer(rankOfValue(digest, value, false)),
   },
   {
     name: 'revrank',
     summary: 'Returns how many observations lie above these values.',
-    parse: observation,
-    answer: (digest, value) => integer(rankOf(digest, value, true)),
+    parse: parseValue,
+    evaluate: (digest, value) => integer(rankOfValue(digest, value, true)),
   },
   {
     name: 'byrank',
     summary: 'Returns the values that have these ranks.',
-    parse: rank,
-    answer: (digest, value) => double(valueOfRank(digest, value, false)),
+    parse: parseRank,
+    evaluate: (digest, value) => double(valueOfRank(digest, value, false)),
   },
   {
     name: 'byrevrank',
     summary: 'Returns the values that have these ranks, counted from the highest.',
-    parse: rank,
-    answer: (digest, value) => double(valueOfRank(digest, value, true)),
+    parse: parseRank,
+    evaluate: (digest, value) => double(valueOfRank(digest, value, true)),
   },
 ];
 
-function cutsOf(args: Args): readonly [low: number, high: number] {
+function parseTrimBounds(args: Args): readonly [low: number, high: number] {
   const low = doubleArgument(args[2]!, 'ERR T-Digest: error parsing low_cut_percentile');
   const high = doubleArgument(args[3]!, 'ERR T-Digest: error parsing high_cut_percentile');
   if (low < 0 || low > 1 || high < 0 || high > 1)
@@ -300,49 +312,49 @@ function cutsOf(args: Args): readonly [low: number, high: number] {
 }
 
 const trimmedMean = {
-  ...READS,
+  ...READ_SPEC,
   name: 'tdigest.trimmed_mean',
   summary: 'Returns the mean of all observations but the lowest and the highest.',
   complexity: 'O(k), where k is the number of centroids.',
   arity: 4,
   keys: READ_KEY,
-  validate: (args: Args) => void cutsOf(args),
-  read: (view, args) => double(meanBetween(digestAt(view, args[1]!), ...cutsOf(args))),
-} as const satisfies ReadRow;
+  validate: (args: Args) => void parseTrimBounds(args),
+  read: (view, args) => double(trimmedMeanOf(readTDigest(view, args[1]!), ...parseTrimBounds(args))),
+} as const satisfies ReadCommand;
 
 const info = {
-  ...READS,
+  ...READ_SPEC,
   name: 'tdigest.info',
   summary: 'Returns information about a t-digest.',
   complexity: 'O(1)',
   arity: 2,
   keys: READ_KEY,
   read(view, args) {
-    checkThere(view, args[1]!, KIND, MISSING);
-    const head = digestOf(view.sparseBytes(args[1]!, KIND).head!);
-    const figures: readonly (readonly [string, number])[] = [
+    requireKey(view, args[1]!, KIND, NO_SUCH_KEY);
+    const head = decodeTDigestHeader(view.sparseBytes(args[1]!, KIND).head!);
+    const stats: readonly (readonly [string, number])[] = [
       ['Compression', head.compression],
-      ['Capacity', capacityOf(head.compression)],
+      ['Capacity', centroidCapacity(head.compression)],
       ['Merged nodes', head.merged],
       ['Unmerged nodes', head.waiting],
       ['Merged weight', head.mergedWeight],
       ['Unmerged weight', head.waitingWeight],
-      ['Observations', sizeOf(head)],
+      ['Observations', totalWeight(head)],
       ['Total compressions', head.merges],
-      ['Memory usage', digestBytes(head.compression)],
+      ['Memory usage', tdigestMemoryUsage(head.compression)],
     ];
-    return map(figures.map(([name, value]) => [simple(name), integer(value)]));
+    return map(stats.map(([name, value]) => [simple(name), integer(value)]));
   },
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
-export const digestRows = [
+export const tdigestCommands = [
   create,
   reset,
   add,
   merge,
-  endRow('min', 'lowest'),
-  endRow('max', 'highest'),
-  ...questions.map(questionRow),
+  extremeCommand('min', 'lowest'),
+  extremeCommand('max', 'highest'),
+  ...queries.map(queryCommand),
   trimmedMean,
   info,
 ] as const;

@@ -3,24 +3,31 @@
 import { MalformedValue } from '../../rdb/input.js';
 import { doubleElement, integerElement } from '../../rdb/module-element-reader.js';
 import type { ModuleType } from '../core/module-type.js';
-import { CENTROID_BYTES, capacityOf, digestOf, encodeCentroids, encodeDigest, merged } from './tdigest.js';
+import {
+  CENTROID_BYTES,
+  centroidCapacity,
+  decodeTDigestHeader,
+  encodeCentroids,
+  encodeTDigestHeader,
+  merged,
+} from './tdigest.js';
 
 const VERSION = 0;
 const OVERHEAD_BYTES = 80;
 /** Redis takes nearly any; a thousand is said to be extremely large. */
 export const compressionMax = 16_384;
 
-export function digestBytes(compression: number): number {
-  return OVERHEAD_BYTES + CENTROID_BYTES * capacityOf(compression);
+export function tdigestMemoryUsage(compression: number): number {
+  return OVERHEAD_BYTES + CENTROID_BYTES * centroidCapacity(compression);
 }
 
-export const digestType: ModuleType = {
+export const tdigestType: ModuleType = {
   version: VERSION,
-  *elementsOf(view, key) {
+  *serialize(view, key) {
     const value = view.sparseBytes(key, 'TDIS-TYPE');
-    const { head, centroids } = merged(digestOf(value.head!), value);
+    const { head, centroids } = merged(decodeTDigestHeader(value.head!), value);
     for (const number of [head.compression, head.lowest, head.highest]) yield doubleElement(number);
-    for (const count of [capacityOf(head.compression), head.merged, 0, head.merges])
+    for (const count of [centroidCapacity(head.compression), head.merged, 0, head.merges])
       yield integerElement(count);
     for (const weight of [head.mergedWeight, 0]) yield doubleElement(weight);
     for (const { mean } of centroids) yield doubleElement(mean);
@@ -36,11 +43,11 @@ export const digestType: ModuleType = {
     const merges = elements.count();
     const mergedWeight = elements.double();
     elements.double();
-    if (capacity !== capacityOf(compression) || count > capacity)
+    if (capacity !== centroidCapacity(compression) || count > capacity)
       throw new MalformedValue('a t-digest of another size');
     const means = Array.from({ length: count }, () => elements.double());
     const centroids = means.map((mean) => ({ mean, weight: elements.double() }));
-    elements.end();
+    elements.expectEnd();
     const value = txn.editSparseBytes(key, 'TDIS-TYPE');
     value.write(0, encodeCentroids(centroids));
     const head = {
@@ -53,7 +60,8 @@ export const digestType: ModuleType = {
       waitingWeight: 0,
       merges,
     };
-    value.save(encodeDigest(head), CENTROID_BYTES * capacity);
+    value.save(encodeTDigestHeader(head), CENTROID_BYTES * capacity);
   },
-  bytesOf: (view, key) => digestBytes(digestOf(view.sparseBytes(key, 'TDIS-TYPE').head!).compression),
+  memoryUsage: (view, key) =>
+    tdigestMemoryUsage(decodeTDigestHeader(view.sparseBytes(key, 'TDIS-TYPE').head!).compression),
 };

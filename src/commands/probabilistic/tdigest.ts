@@ -11,7 +11,7 @@
 import type { EditableSparseBytes, SparseBytes } from '../../slot/model/txn.js';
 import { logarithm } from './logarithm.js';
 
-export interface DigestHead {
+export interface TDigestHeader {
   readonly compression: number;
   /** The lowest and the highest observation; the other way round while there is none. */
   readonly lowest: number;
@@ -28,10 +28,10 @@ export interface Centroid {
   readonly weight: number;
 }
 
-const HEAD_BYTES = 56;
+const HEADER_BYTES = 56;
 export const CENTROID_BYTES = 16;
 
-export function emptyDigest(compression: number): DigestHead {
+export function emptyTDigest(compression: number): TDigestHeader {
   return {
     compression,
     lowest: Number.MAX_VALUE,
@@ -45,22 +45,29 @@ export function emptyDigest(compression: number): DigestHead {
 }
 
 /** How many centroids there is room for. */
-export function capacityOf(compression: number): number {
+export function centroidCapacity(compression: number): number {
   return 6 * Math.floor(compression) + 10;
 }
 
-const DOUBLES = ['compression', 'lowest', 'highest', 'mergedWeight', 'waitingWeight', 'merges'] as const;
+const DOUBLE_FIELDS = [
+  'compression',
+  'lowest',
+  'highest',
+  'mergedWeight',
+  'waitingWeight',
+  'merges',
+] as const;
 
-export function encodeDigest(head: DigestHead): Buffer {
-  const out = Buffer.alloc(HEAD_BYTES);
-  DOUBLES.forEach((name, i) => void out.writeDoubleLE(head[name], 8 * i));
+export function encodeTDigestHeader(head: TDigestHeader): Buffer {
+  const out = Buffer.alloc(HEADER_BYTES);
+  DOUBLE_FIELDS.forEach((name, i) => void out.writeDoubleLE(head[name], 8 * i));
   out.writeUInt32LE(head.merged, 48);
   out.writeUInt32LE(head.waiting, 52);
   return out;
 }
 
-export function digestOf(head: Buffer): DigestHead {
-  const [compression, lowest, highest, mergedWeight, waitingWeight, merges] = DOUBLES.map((_, i) =>
+export function decodeTDigestHeader(head: Buffer): TDigestHeader {
+  const [compression, lowest, highest, mergedWeight, waitingWeight, merges] = DOUBLE_FIELDS.map((_, i) =>
     head.readDoubleLE(8 * i),
   ) as [number, number, number, number, number, number];
   const [merged, waiting] = [head.readUInt32LE(48), head.readUInt32LE(52)];
@@ -76,7 +83,7 @@ export function encodeCentroids(centroids: readonly Centroid[]): Buffer {
   return out;
 }
 
-export function centroidsOf({ merged, waiting }: DigestHead, bytes: SparseBytes): Centroid[] {
+export function readCentroids({ merged, waiting }: TDigestHeader, bytes: SparseBytes): Centroid[] {
   const all = bytes.slice(0, CENTROID_BYTES * (merged + waiting));
   return Array.from({ length: merged + waiting }, (_, i) => ({
     mean: all.readDoubleLE(CENTROID_BYTES * i),
@@ -85,36 +92,39 @@ export function centroidsOf({ merged, waiting }: DigestHead, bytes: SparseBytes)
 }
 
 /** A digest without waiting centroids. */
-export interface Merged {
-  readonly head: DigestHead;
+export interface MergedTDigest {
+  readonly head: TDigestHeader;
   readonly centroids: readonly Centroid[];
 }
 
-export function merged(head: DigestHead, bytes: SparseBytes): Merged {
-  return withAllMerged(head, centroidsOf(head, bytes));
+export function merged(head: TDigestHeader, bytes: SparseBytes): MergedTDigest {
+  return mergeCentroids(head, readCentroids(head, bytes));
 }
 
-export function withAllMerged(head: DigestHead, centroids: readonly Centroid[]): Merged {
+export function mergeCentroids(head: TDigestHeader, centroids: readonly Centroid[]): MergedTDigest {
   if (head.waiting === 0) return { head, centroids };
   const weight = head.mergedWeight + head.waitingWeight;
-  const sorted = [...centroids].sort((one, other) => one.mean - other.mean);
-  const together = weight <= 1 ? sorted : neighboursMerged(sorted, weight, head.compression);
-  const rest = { merged: together.length, waiting: 0, mergedWeight: weight, waitingWeight: 0 };
-  return { head: { ...head, ...rest, merges: head.merges + 1 }, centroids: together };
+  const sorted = [...centroids].sort((a, b) => a.mean - b.mean);
+  const result = weight <= 1 ? sorted : mergeNeighbors(sorted, weight, head.compression);
+  const counts = { merged: result.length, waiting: 0, mergedWeight: weight, waitingWeight: 0 };
+  return { head: { ...head, ...counts, merges: head.merges + 1 }, centroids: result };
 }
 
 /** Two become one where what they stand for is a small part of all, the smaller the nearer it lies to an end. */
-function neighboursMerged(sorted: readonly Centroid[], weight: number, compression: number): Centroid[] {
+function mergeNeighbors(sorted: readonly Centroid[], weight: number, compression: number): Centroid[] {
   const scale = compression / (2 * Math.PI * weight * logarithm(weight));
   const merged: Centroid[] = [];
   let last = sorted[0]!;
   let before = 0;
   for (const next of sorted.slice(1)) {
-    const both = last.weight + next.weight;
-    const [from, to] = [before / weight, (before + both) / weight];
-    const size = both * scale;
+    const combinedWeight = last.weight + next.weight;
+    const [from, to] = [before / weight, (before + combinedWeight) / weight];
+    const size = combinedWeight * scale;
     if (size <= from * (1 - from) && size <= to * (1 - to)) {
-      last = { mean: last.mean + ((next.mean - last.mean) * next.weight) / both, weight: both };
+      last = {
+        mean: last.mean + ((next.mean - last.mean) * next.weight) / combinedWeight,
+        weight: combinedWeight,
+      };
       continue;
     }
     before += last.weight;
@@ -126,40 +136,47 @@ function neighboursMerged(sorted: readonly Centroid[], weight: number, compressi
 }
 
 /** Adds centroids to a digest that lies in `bytes`, and answers the head to save it with. */
-export function addTo(head: DigestHead, bytes: EditableSparseBytes, added: readonly Centroid[]): DigestHead {
-  const capacity = capacityOf(head.compression);
-  let now = head;
+export function addCentroids(
+  head: TDigestHeader,
+  bytes: EditableSparseBytes,
+  added: readonly Centroid[],
+): TDigestHeader {
+  const capacity = centroidCapacity(head.compression);
+  let current = head;
   let waiting: Centroid[] = [];
   const flush = (): void => {
-    bytes.write(CENTROID_BYTES * (now.merged + now.waiting - waiting.length), encodeCentroids(waiting));
+    bytes.write(
+      CENTROID_BYTES * (current.merged + current.waiting - waiting.length),
+      encodeCentroids(waiting),
+    );
     waiting = [];
   };
   for (const centroid of added) {
-    if (now.merged + now.waiting >= capacity - 1) {
+    if (current.merged + current.waiting >= capacity - 1) {
       flush();
-      const whole = merged(now, bytes);
-      bytes.write(0, encodeCentroids(whole.centroids));
-      now = whole.head;
+      const result = merged(current, bytes);
+      bytes.write(0, encodeCentroids(result.centroids));
+      current = result.head;
     }
     waiting.push(centroid);
-    now = {
-      ...now,
-      waiting: now.waiting + 1,
-      waitingWeight: now.waitingWeight + centroid.weight,
-      lowest: Math.min(now.lowest, centroid.mean),
-      highest: Math.max(now.highest, centroid.mean),
+    current = {
+      ...current,
+      waiting: current.waiting + 1,
+      waitingWeight: current.waitingWeight + centroid.weight,
+      lowest: Math.min(current.lowest, centroid.mean),
+      highest: Math.max(current.highest, centroid.mean),
     };
   }
   flush();
-  return now;
+  return current;
 }
 
-export function sizeOf({ mergedWeight, waitingWeight }: DigestHead): number {
+export function totalWeight({ mergedWeight, waitingWeight }: TDigestHeader): number {
   return mergedWeight + waitingWeight;
 }
 
 /** The share of observations below a value, half of those that are equal to it included. */
-export function shareBelow({ head, centroids }: Merged, value: number): number {
+export function cdf({ head, centroids }: MergedTDigest, value: number): number {
   const { lowest, highest, mergedWeight: total } = head;
   const first = centroids[0];
   const last = centroids.at(-1);
@@ -181,10 +198,10 @@ function tailBelow(value: number, end: number, { mean, weight }: Centroid): numb
 function weightBelow(centroids: readonly Centroid[], value: number, total: number): number {
   let before = 0;
   for (let i = 0; i < centroids.length - 1; i++) {
-    const [here, next] = [centroids[i]!, centroids[i + 1]!];
-    if (here.mean === value) return before + weightAt(centroids, i, value) / 2;
-    if (here.mean < value && value < next.mean) return before + between(here, next, value);
-    before += here.weight;
+    const [current, next] = [centroids[i]!, centroids[i + 1]!];
+    if (current.mean === value) return before + weightAt(centroids, i, value) / 2;
+    if (current.mean < value && value < next.mean) return before + interpolateWeight(current, next, value);
+    before += current.weight;
   }
   return total - 0.5;
 }
@@ -198,23 +215,23 @@ function weightAt(centroids: readonly Centroid[], i: number, value: number): num
 }
 
 /** A single observation lies at its mean, and has no part in what lies between. */
-function between(here: Centroid, next: Centroid, value: number): number {
-  const [isSingle, isNextSingle] = [here.weight === 1, next.weight === 1];
+function interpolateWeight(current: Centroid, next: Centroid, value: number): number {
+  const [isSingle, isNextSingle] = [current.weight === 1, next.weight === 1];
   if (isSingle && isNextSingle) return 1;
   const [left, right] = [isSingle ? 0.5 : 0, isNextSingle ? 0.5 : 0];
-  const weight = (here.weight + next.weight) / 2 - left - right;
-  return here.weight / 2 + left + (weight * (value - here.mean)) / (next.mean - here.mean);
+  const weight = (current.weight + next.weight) / 2 - left - right;
+  return current.weight / 2 + left + (weight * (value - current.mean)) / (next.mean - current.mean);
 }
 
 /** The value below which this share of all observations lies. `share`: from 0 to 1. */
-export function valueAt(digest: Merged, share: number): number {
+export function quantile(digest: MergedTDigest, fraction: number): number {
   const { head, centroids } = digest;
   const [first] = centroids;
   const last = centroids.at(-1);
   if (first === undefined || last === undefined) return Number.NaN;
   if (centroids.length === 1) return first.mean;
   const { lowest, highest, mergedWeight: total } = head;
-  const index = share * total;
+  const index = fraction * total;
   if (index < 1) return lowest;
   if (first.weight > 1 && index < first.weight / 2)
     return lowest + ((index - 1) / (first.weight / 2 - 1)) * (first.mean - lowest);
@@ -223,26 +240,27 @@ export function valueAt(digest: Merged, share: number): number {
     return highest - ((total - index - 1) / (last.weight / 2 - 1)) * (highest - last.mean);
   let before = first.weight / 2;
   for (let i = 0; i < centroids.length - 1; i++) {
-    const [here, next] = [centroids[i]!, centroids[i + 1]!];
-    const weight = (here.weight + next.weight) / 2;
-    if (before + weight > index) return valueBetween(here, next, index - before, before + weight - index);
+    const [current, next] = [centroids[i]!, centroids[i + 1]!];
+    const weight = (current.weight + next.weight) / 2;
+    if (before + weight > index)
+      return interpolateValue(current, next, index - before, before + weight - index);
     before += weight;
   }
   return highest;
 }
 
 /** `after` and `ahead`: observations from the one centroid to the place, and from there to the next. */
-function valueBetween(here: Centroid, next: Centroid, after: number, ahead: number): number {
-  const [isSingle, isNextSingle] = [here.weight === 1, next.weight === 1];
-  if (isSingle && after < 0.5) return here.mean;
+function interpolateValue(current: Centroid, next: Centroid, after: number, ahead: number): number {
+  const [isSingle, isNextSingle] = [current.weight === 1, next.weight === 1];
+  if (isSingle && after < 0.5) return current.mean;
   if (isNextSingle && ahead <= 0.5) return next.mean;
   const [left, right] = [after - (isSingle ? 0.5 : 0), ahead - (isNextSingle ? 0.5 : 0)];
-  const value = (here.mean * right + next.mean * left) / (left + right);
-  return Math.max(here.mean, Math.min(value, next.mean));
+  const value = (current.mean * right + next.mean * left) / (left + right);
+  return Math.max(current.mean, Math.min(value, next.mean));
 }
 
 /** The mean of what lies between two shares of all observations. */
-export function meanBetween({ head, centroids }: Merged, low: number, high: number): number {
+export function trimmedMeanOf({ head, centroids }: MergedTDigest, low: number, high: number): number {
   const [first] = centroids;
   if (first === undefined) return Number.NaN;
   if (centroids.length === 1) return first.mean;
@@ -251,38 +269,38 @@ export function meanBetween({ head, centroids }: Merged, low: number, high: numb
   let [before, sum, count] = [0, 0, 0];
   for (const { mean, weight } of centroids) {
     const skipped = Math.min(Math.max(0, from - before), weight);
-    const taken = Math.min(Math.max(0, to - before), weight - skipped);
+    const included = Math.min(Math.max(0, to - before), weight - skipped);
     before += weight;
-    sum += mean * taken;
-    count += taken;
+    sum += mean * included;
+    count += included;
     if (before >= to) break;
   }
   return sum / count;
 }
 
 /** A new digest of all that these have. */
-export function combined(digests: readonly Merged[], compression: number): Merged {
-  const capacity = capacityOf(compression);
-  let whole: Merged = { head: emptyDigest(compression), centroids: [] };
+export function mergeTDigests(digests: readonly MergedTDigest[], compression: number): MergedTDigest {
+  const capacity = centroidCapacity(compression);
+  let result: MergedTDigest = { head: emptyTDigest(compression), centroids: [] };
   for (const { head, centroids } of digests) {
-    whole = withAllMerged(whole.head, whole.centroids);
+    result = mergeCentroids(result.head, result.centroids);
     for (let from = 0; from < centroids.length; ) {
-      const room = Math.max(0, capacity - 1 - whole.centroids.length);
-      const some = centroids.slice(from, from + room);
-      from += room;
-      const weight = some.reduce((sum, one) => sum + one.weight, whole.head.waitingWeight);
-      const waiting = whole.head.waiting + some.length;
-      whole = {
-        head: { ...whole.head, waiting, waitingWeight: weight },
-        centroids: [...whole.centroids, ...some],
+      const freeCapacity = Math.max(0, capacity - 1 - result.centroids.length);
+      const batch = centroids.slice(from, from + freeCapacity);
+      from += freeCapacity;
+      const weight = batch.reduce((sum, a) => sum + a.weight, result.head.waitingWeight);
+      const waiting = result.head.waiting + batch.length;
+      result = {
+        head: { ...result.head, waiting, waitingWeight: weight },
+        centroids: [...result.centroids, ...batch],
       };
-      if (from < centroids.length) whole = withAllMerged(whole.head, whole.centroids);
+      if (from < centroids.length) result = mergeCentroids(result.head, result.centroids);
     }
-    const lowest = Math.min(whole.head.lowest, head.lowest);
-    whole = {
-      ...whole,
-      head: { ...whole.head, lowest, highest: Math.max(whole.head.highest, head.highest) },
+    const lowest = Math.min(result.head.lowest, head.lowest);
+    result = {
+      ...result,
+      head: { ...result.head, lowest, highest: Math.max(result.head.highest, head.highest) },
     };
   }
-  return whole;
+  return result;
 }

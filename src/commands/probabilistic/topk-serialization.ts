@@ -13,59 +13,60 @@ import type { ModuleType } from '../core/module-type.js';
 import { sketchBytesMax } from './size-limits.js';
 import {
   cellKey,
-  countedOf,
+  decodeCounter,
+  decodeHeapEntry,
+  decodeTopKHeader,
   elementKey,
-  encodeCounted,
-  encodePlace,
-  encodeTop,
-  numberOfKey,
-  placedOf,
-  placeKey,
-  type TopHead,
-  topOf,
+  encodeCounter,
+  encodeHeapIndex,
+  encodeTopKHeader,
+  heapKey,
+  indexFromKey,
+  type TopKHeader,
 } from './topk.js';
 
 const VERSION = 0;
 const CELL_BYTES = 8;
-const PLACE_BYTES = 24;
-const [LENGTH_AT, COUNT_AT] = [4, 16];
+const HEAP_ENTRY_BYTES = 24;
+const [LENGTH_OFFSET, COUNT_OFFSET] = [4, 16];
 /** What Redis needs beside cells and heap, powers of the decay included. */
 const OVERHEAD_BYTES = 2088;
 const ZERO = Buffer.alloc(1);
 const UINT32_MAX = 0xffffffff;
 
-export function topBytes({ k, width, depth }: Pick<TopHead, 'k' | 'width' | 'depth'>): number {
-  return OVERHEAD_BYTES + CELL_BYTES * width * depth + PLACE_BYTES * k;
+export function topKMemoryUsage({ k, width, depth }: Pick<TopKHeader, 'k' | 'width' | 'depth'>): number {
+  return OVERHEAD_BYTES + CELL_BYTES * width * depth + HEAP_ENTRY_BYTES * k;
 }
 
-function cellsOf({ rows }: Stream, { width, depth }: TopHead): Buffer {
+function encodeCells({ rows }: Stream, { width, depth }: TopKHeader): Buffer {
   const cells = Buffer.alloc(CELL_BYTES * width * depth);
-  const to = rows.below(placeKey(0));
+  const to = rows.countBelow(heapKey(0));
   if (to > 0)
-    for (const { key, value } of rows.from(0, 'up', to)) value.copy(cells, CELL_BYTES * numberOfKey(key));
+    for (const { key, value } of rows.iterateFrom(0, 'up', to))
+      value.copy(cells, CELL_BYTES * indexFromKey(key));
   return cells;
 }
 
-export const topType: ModuleType = {
+export const topKType: ModuleType = {
   version: VERSION,
-  *elementsOf(view, key) {
+  *serialize(view, key) {
     const value = view.stream(key, 'TopK-TYPE');
-    const head = topOf(value.head!);
+    const head = decodeTopKHeader(value.head!);
     for (const number of [head.k, head.width, head.depth]) yield integerElement(number);
     yield doubleElement(head.decay);
-    yield stringElement(cellsOf(value, head));
-    const heap = Buffer.alloc(PLACE_BYTES * head.k);
+    yield stringElement(encodeCells(value, head));
+    const heap = Buffer.alloc(HEAP_ENTRY_BYTES * head.k);
     const elements: Buffer[] = Array.from({ length: head.k }, () => ZERO);
-    const from = value.rows.below(placeKey(0));
-    const to = value.rows.below(elementKey(Buffer.alloc(0)));
+    const from = value.rows.countBelow(heapKey(0));
+    const to = value.rows.countBelow(elementKey(Buffer.alloc(0)));
     if (from < to)
-      for (const row of value.rows.from(from, 'up', to - from)) {
-        const place = numberOfKey(row.key);
-        const { print, count, element } = placedOf(row.value);
-        heap.writeUInt32LE(print, PLACE_BYTES * place);
-        heap.writeUInt32LE(element.length, PLACE_BYTES * place + LENGTH_AT);
-        heap.writeUInt32LE(count, PLACE_BYTES * place + COUNT_AT);
-        elements[place] = Buffer.concat([element, ZERO]);
+      for (const row of value.rows.iterateFrom(from, 'up', to - from)) {
+        const heapIndex = indexFromKey(row.key);
+        const { fingerprint, count, element } = decodeHeapEntry(row.value);
+        heap.writeUInt32LE(fingerprint, HEAP_ENTRY_BYTES * heapIndex);
+        heap.writeUInt32LE(element.length, HEAP_ENTRY_BYTES * heapIndex + LENGTH_OFFSET);
+        heap.writeUInt32LE(count, HEAP_ENTRY_BYTES * heapIndex + COUNT_OFFSET);
+        elements[heapIndex] = Buffer.concat([element, ZERO]);
       }
     yield stringElement(heap);
     for (const element of elements) yield stringElement(element);
@@ -76,23 +77,32 @@ export const topType: ModuleType = {
     const decay = elements.double();
     const cells = elements.bytes();
     const heap = elements.bytes();
-    const isSound = k > 0 && width > 0 && depth > 0 && cells.length === CELL_BYTES * width * depth;
-    if (!isSound || heap.length !== PLACE_BYTES * k || topBytes({ k, width, depth }) > sketchBytesMax)
+    const isValid = k > 0 && width > 0 && depth > 0 && cells.length === CELL_BYTES * width * depth;
+    if (
+      !isValid ||
+      heap.length !== HEAP_ENTRY_BYTES * k ||
+      topKMemoryUsage({ k, width, depth }) > sketchBytesMax
+    )
       throw new MalformedValue('a top-k list of another size');
     const rows: Change[] = [];
     for (let at = 0; at < cells.length; at += CELL_BYTES) {
-      const cell = countedOf(cells.subarray(at));
-      if (cell.count > 0) rows.push({ key: cellKey(at / CELL_BYTES), value: encodeCounted(cell) });
+      const cell = decodeCounter(cells.subarray(at));
+      if (cell.count > 0) rows.push({ key: cellKey(at / CELL_BYTES), value: encodeCounter(cell) });
     }
-    for (let place = 0; place < k; place++) {
+    for (let heapIndex = 0; heapIndex < k; heapIndex++) {
       const element = elements.bytes().subarray(0, -1);
-      const [print, count] = [0, COUNT_AT].map((at) => heap.readUInt32LE(PLACE_BYTES * place + at));
+      const [fingerprint, count] = [0, COUNT_OFFSET].map((at) =>
+        heap.readUInt32LE(HEAP_ENTRY_BYTES * heapIndex + at),
+      );
       if (element.length === 0) continue;
-      rows.push({ key: placeKey(place), value: encodeCounted({ print: print!, count: count! }, element) });
-      rows.push({ key: elementKey(element), value: encodePlace(place) });
+      rows.push({
+        key: heapKey(heapIndex),
+        value: encodeCounter({ fingerprint: fingerprint!, count: count! }, element),
+      });
+      rows.push({ key: elementKey(element), value: encodeHeapIndex(heapIndex) });
     }
-    elements.end();
-    txn.editStream(key, 'TopK-TYPE').write(rows, encodeTop({ k, width, depth, decay }));
+    elements.expectEnd();
+    txn.editStream(key, 'TopK-TYPE').write(rows, encodeTopKHeader({ k, width, depth, decay }));
   },
-  bytesOf: (view, key) => topBytes(topOf(view.stream(key, 'TopK-TYPE').head!)),
+  memoryUsage: (view, key) => topKMemoryUsage(decodeTopKHeader(view.stream(key, 'TopK-TYPE').head!)),
 };

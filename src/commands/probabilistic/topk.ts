@@ -13,157 +13,158 @@ import type { Random } from '../../runtime/random.js';
 import type { Change, EditableStream, Stream } from '../../slot/model/txn.js';
 import { murmur32 } from '../util/murmur.js';
 
-export interface TopHead {
+export interface TopKHeader {
   readonly k: number;
   readonly width: number;
   readonly depth: number;
   readonly decay: number;
 }
 
-export interface Counted {
-  readonly print: number;
+export interface Counter {
+  readonly fingerprint: number;
   readonly count: number;
 }
 
-export interface Placed extends Counted {
+export interface HeapEntry extends Counter {
   readonly element: Buffer;
 }
 
-const HEAD_BYTES = 20;
-const [CELL, PLACE, ELEMENT] = [0, 1, 2];
-const PRINT_SEED = 1919;
+const HEADER_BYTES = 20;
+const [CELL, HEAP, ELEMENT] = [0, 1, 2];
+const FINGERPRINT_SEED = 1919;
 const COUNT_MAX = 0xffffffff;
 /** Redis has the powers of the decay up to here, and puts higher ones together. */
-const POWERS = 256;
+const DECAY_TABLE_SIZE = 256;
 
-export function encodeTop({ k, width, depth, decay }: TopHead): Buffer {
-  const out = Buffer.alloc(HEAD_BYTES);
+export function encodeTopKHeader({ k, width, depth, decay }: TopKHeader): Buffer {
+  const out = Buffer.alloc(HEADER_BYTES);
   [k, width, depth].forEach((value, i) => void out.writeUInt32LE(value, 4 * i));
   out.writeDoubleLE(decay, 12);
   return out;
 }
 
-export function topOf(head: Buffer): TopHead {
+export function decodeTopKHeader(head: Buffer): TopKHeader {
   const [k, width, depth] = [0, 4, 8].map((at) => head.readUInt32LE(at));
   return { k: k!, width: width!, depth: depth!, decay: head.readDoubleLE(12) };
 }
 
-function numbered(kind: number, number: number): Buffer {
+function numberedKey(kind: number, number: number): Buffer {
   const key = Buffer.alloc(5, kind);
   key.writeUInt32BE(number, 1);
   return key;
 }
 
-export const cellKey = (cell: number): Buffer => numbered(CELL!, cell);
-export const placeKey = (place: number): Buffer => numbered(PLACE!, place);
+export const cellKey = (cell: number): Buffer => numberedKey(CELL!, cell);
+export const heapKey = (heapIndex: number): Buffer => numberedKey(HEAP!, heapIndex);
 export const elementKey = (element: Buffer): Buffer => Buffer.concat([Buffer.of(ELEMENT!), element]);
-export const numberOfKey = (key: Buffer): number => key.readUInt32BE(1);
+export const indexFromKey = (key: Buffer): number => key.readUInt32BE(1);
 
-export function encodeCounted({ print, count }: Counted, element?: Buffer): Buffer {
+export function encodeCounter({ fingerprint, count }: Counter, element?: Buffer): Buffer {
   const out = Buffer.alloc(8 + (element?.length ?? 0));
-  out.writeUInt32LE(print);
+  out.writeUInt32LE(fingerprint);
   out.writeUInt32LE(count, 4);
   element?.copy(out, 8);
   return out;
 }
 
-export function countedOf(value: Buffer): Counted {
-  return { print: value.readUInt32LE(), count: value.readUInt32LE(4) };
+export function decodeCounter(value: Buffer): Counter {
+  return { fingerprint: value.readUInt32LE(), count: value.readUInt32LE(4) };
 }
 
-export function placedOf(value: Buffer): Placed {
-  return { ...countedOf(value), element: value.subarray(8) };
+export function decodeHeapEntry(value: Buffer): HeapEntry {
+  return { ...decodeCounter(value), element: value.subarray(8) };
 }
 
-export function encodePlace(place: number): Buffer {
+export function encodeHeapIndex(heapIndex: number): Buffer {
   const out = Buffer.alloc(4);
-  out.writeUInt32LE(place);
+  out.writeUInt32LE(heapIndex);
   return out;
 }
 
-export class TopList {
+export class TopK {
   constructor(
-    readonly head: TopHead,
+    readonly head: TopKHeader,
     protected readonly value: Stream,
   ) {}
 
-  placeOf(element: Buffer): number | undefined {
+  findInHeap(element: Buffer): number | undefined {
     return this.row(elementKey(element))?.readUInt32LE();
   }
 
   count(element: Buffer): number {
-    const print = murmur32(element, PRINT_SEED);
-    const isListed = this.placeOf(element) !== undefined;
-    const lowest = this.at(0)?.count ?? 0;
-    let most = 0;
-    for (const cell of this.cellsOf(element)) {
+    const fingerprint = murmur32(element, FINGERPRINT_SEED);
+    const isListed = this.findInHeap(element) !== undefined;
+    const lowest = this.heapEntryAt(0)?.count ?? 0;
+    let maxCount = 0;
+    for (const cell of this.cellIndexes(element)) {
       const found = this.cellAt(cell);
-      if (found?.print === print && (!isListed || found.count >= lowest)) most = Math.max(most, found.count);
+      if (found?.fingerprint === fingerprint && (!isListed || found.count >= lowest))
+        maxCount = Math.max(maxCount, found.count);
     }
-    return most;
+    return maxCount;
   }
 
   /** In the order of the heap. */
-  listed(): Placed[] {
+  heapEntries(): HeapEntry[] {
     const { rows } = this.value;
-    const from = rows.below(placeKey(0));
-    const to = rows.below(elementKey(Buffer.alloc(0)));
+    const from = rows.countBelow(heapKey(0));
+    const to = rows.countBelow(elementKey(Buffer.alloc(0)));
     if (from === to) return [];
-    return [...rows.from(from, 'up', to - from)].map(({ value }) => placedOf(value));
+    return [...rows.iterateFrom(from, 'up', to - from)].map(({ value }) => decodeHeapEntry(value));
   }
 
-  protected at(place: number): Placed | undefined {
-    const row = this.row(placeKey(place));
-    return row && placedOf(row);
+  protected heapEntryAt(heapIndex: number): HeapEntry | undefined {
+    const row = this.row(heapKey(heapIndex));
+    return row && decodeHeapEntry(row);
   }
 
-  protected cellAt(cell: number): Counted | undefined {
+  protected cellAt(cell: number): Counter | undefined {
     const row = this.row(cellKey(cell));
-    return row && countedOf(row);
+    return row && decodeCounter(row);
   }
 
   protected row(key: Buffer): Buffer | undefined {
     return this.value.rows.get(key);
   }
 
-  protected cellsOf(element: Buffer): number[] {
+  protected cellIndexes(element: Buffer): number[] {
     const { width, depth } = this.head;
     return Array.from({ length: depth }, (_, row) => row * width + (murmur32(element, row) % width));
   }
 }
 
-export class EditableTopList extends TopList {
+export class EditableTopK extends TopK {
   private readonly changes = new Map<string, Change>();
   private readonly powers: readonly number[];
 
   constructor(
-    head: TopHead,
+    head: TopKHeader,
     protected override readonly value: EditableStream,
     private readonly random: Random,
   ) {
     super(head, value);
     const powers = [1];
-    for (let i = 1; i < POWERS; i++) powers.push(powers[i - 1]! * head.decay);
+    for (let i = 1; i < DECAY_TABLE_SIZE; i++) powers.push(powers[i - 1]! * head.decay);
     this.powers = powers;
   }
 
   /** Answers the element that it drives out. */
-  add(element: Buffer, by: number): Buffer | undefined {
-    const lowest = this.at(0)?.count ?? 0;
-    const most = this.countUp(element, by);
-    if (most < lowest) return undefined;
-    const print = murmur32(element, PRINT_SEED);
-    const place = this.placeOf(element);
-    if (place !== undefined) {
-      this.put(place, { print, count: most, element });
-      this.sink(place);
+  add(element: Buffer, increment: number): Buffer | undefined {
+    const lowest = this.heapEntryAt(0)?.count ?? 0;
+    const maxCount = this.incrementCells(element, increment);
+    if (maxCount < lowest) return undefined;
+    const fingerprint = murmur32(element, FINGERPRINT_SEED);
+    const heapIndex = this.findInHeap(element);
+    if (heapIndex !== undefined) {
+      this.put(heapIndex, { fingerprint, count: maxCount, element });
+      this.siftDown(heapIndex);
       return undefined;
     }
-    const out = this.at(0)?.element;
-    if (out !== undefined) this.change(elementKey(out), undefined);
-    this.put(0, { print, count: most, element });
-    this.sink(0);
-    return out;
+    const evicted = this.heapEntryAt(0)?.element;
+    if (evicted !== undefined) this.change(elementKey(evicted), undefined);
+    this.put(0, { fingerprint, count: maxCount, element });
+    this.siftDown(0);
+    return evicted;
   }
 
   save(): void {
@@ -179,66 +180,70 @@ export class EditableTopList extends TopList {
     this.changes.set(key.toString('latin1'), { key, value });
   }
 
-  private put(place: number, placed: Placed): void {
-    this.change(placeKey(place), encodeCounted(placed, placed.element));
-    this.change(elementKey(placed.element), encodePlace(place));
+  private put(heapIndex: number, entry: HeapEntry): void {
+    this.change(heapKey(heapIndex), encodeCounter(entry, entry.element));
+    this.change(elementKey(entry.element), encodeHeapIndex(heapIndex));
   }
 
   /** In the element's cells; answers the highest count that is its own. */
-  private countUp(element: Buffer, by: number): number {
-    const print = murmur32(element, PRINT_SEED);
-    let most = 0;
-    for (const cell of this.cellsOf(element)) {
-      const before = this.cellAt(cell) ?? { print, count: 0 };
-      const after = before.print === print || before.count === 0 ? before.count + by : undefined;
+  private incrementCells(element: Buffer, increment: number): number {
+    const fingerprint = murmur32(element, FINGERPRINT_SEED);
+    let maxCount = 0;
+    for (const cell of this.cellIndexes(element)) {
+      const before = this.cellAt(cell) ?? { fingerprint, count: 0 };
+      const after =
+        before.fingerprint === fingerprint || before.count === 0 ? before.count + increment : undefined;
       const next =
-        after === undefined ? this.decayed(before, print, by) : { print, count: Math.min(after, COUNT_MAX) };
-      if (next.print === print) most = Math.max(most, next.count);
-      if (next.count !== before.count || next.print !== before.print)
-        this.change(cellKey(cell), next.count === 0 ? undefined : encodeCounted(next));
+        after === undefined
+          ? this.applyDecay(before, fingerprint, increment)
+          : { fingerprint, count: Math.min(after, COUNT_MAX) };
+      if (next.fingerprint === fingerprint) maxCount = Math.max(maxCount, next.count);
+      if (next.count !== before.count || next.fingerprint !== before.fingerprint)
+        this.change(cellKey(cell), next.count === 0 ? undefined : encodeCounter(next));
     }
-    return most;
+    return maxCount;
   }
 
   /** Each of so many takes one off another's count, by a chance that falls with it; who takes the last one has the cell, with what is left. */
-  private decayed(before: Counted, print: number, by: number): Counted {
+  private applyDecay(before: Counter, fingerprint: number, increment: number): Counter {
     let { count } = before;
-    for (let left = by; left > 0; left--) {
-      if (this.random.float() >= this.chance(count)) continue;
+    for (let left = increment; left > 0; left--) {
+      if (this.random.float() >= this.decayProbability(count)) continue;
       count--;
-      if (count === 0) return { print, count: left };
+      if (count === 0) return { fingerprint, count: left };
     }
-    return { print: before.print, count };
+    return { fingerprint: before.fingerprint, count };
   }
 
-  private chance(count: number): number {
+  private decayProbability(count: number): number {
     const { powers } = this;
-    if (count < POWERS) return powers[count]!;
-    const last = POWERS - 1;
+    if (count < DECAY_TABLE_SIZE) return powers[count]!;
+    const last = DECAY_TABLE_SIZE - 1;
     return power(powers[last]!, Math.floor(count / last)) * powers[count % last]!;
   }
 
   /** Puts the one at this place below those that are lower. */
-  private sink(place: number): void {
+  private siftDown(heapIndex: number): void {
     const { k } = this.head;
-    const moving = this.at(place)!;
-    let at = place;
+    const moving = this.heapEntryAt(heapIndex)!;
+    let at = heapIndex;
     for (;;) {
       const left = 2 * at + 1;
       if (left >= k) break;
       const right = left + 1;
       const child = right < k && this.countAt(right) < this.countAt(left) ? right : left;
-      if (this.countAt(child) > moving.count || (at !== place && this.countAt(child) === moving.count)) break;
-      const below = this.at(child);
-      if (below === undefined) this.change(placeKey(at), undefined);
-      else this.put(at, below);
+      if (this.countAt(child) > moving.count || (at !== heapIndex && this.countAt(child) === moving.count))
+        break;
+      const childEntry = this.heapEntryAt(child);
+      if (childEntry === undefined) this.change(heapKey(at), undefined);
+      else this.put(at, childEntry);
       at = child;
     }
-    if (at !== place) this.put(at, moving);
+    if (at !== heapIndex) this.put(at, moving);
   }
 
-  private countAt(place: number): number {
-    return this.at(place)?.count ?? 0;
+  private countAt(heapIndex: number): number {
+    return this.heapEntryAt(heapIndex)?.count ?? 0;
   }
 }
 

@@ -5,43 +5,48 @@
  * the message is an effect like a write, sent once the entry is applied, so nobody can know how many will get it.
  */
 import { array, bulk, error, integer, type Reply } from '../../resp/reply.js';
-import { traits } from '../core/command-flags.js';
-import type { Args, LocalRow, WriteRow } from '../core/command-spec.js';
-import { quoted, SYNTAX_ERROR } from '../core/errors.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import type { Args, LocalCommand, WriteCommand } from '../core/command-spec.js';
+import { quoteArg, SYNTAX_ERROR } from '../core/errors.js';
 import { keyAt, keys, keysFrom } from '../core/key-specs.js';
 import { helpReply } from '../core/text-replies.js';
 import type { ChannelKind, Session } from '../server/session.js';
 import { globMatches } from '../util/glob.js';
 
-const LISTEN = traits('pubsub', ['pubsub', 'noscript', 'loading', 'stale']);
-const SPEAK = traits('pubsub', ['pubsub', 'loading', 'stale', 'fast']);
-const LOOK = traits('pubsub', ['pubsub', 'loading', 'stale']);
+const SUBSCRIBE_FLAGS = flagsAndCategories('pubsub', ['pubsub', 'noscript', 'loading', 'stale']);
+const PUBLISH_FLAGS = flagsAndCategories('pubsub', ['pubsub', 'loading', 'stale', 'fast']);
+const INTROSPECTION_FLAGS = flagsAndCategories('pubsub', ['pubsub', 'loading', 'stale']);
 const SHARD_CHANNELS = keys(keysFrom(1, 'not_key'));
 
 /** A command that the client's node runs, or that is logged as a part of a transaction or script. */
-type SpeakRow = LocalRow & Pick<WriteRow, 'write' | 'level'>;
+type PublishCommand = LocalCommand & Pick<WriteCommand, 'write' | 'level'>;
 
-function subscribeRow(name: string, kind: ChannelKind, since: string, what: string): LocalRow {
+function subscribeCommand(name: string, kind: ChannelKind, since: string, description: string): LocalCommand {
   return {
     name,
-    summary: `Listens for messages published to ${what}.`,
+    summary: `Listens for messages published to ${description}.`,
     ...{ since, group: 'pubsub', complexity: 'O(N) where N is the number of names given.', arity: -2 },
-    ...LISTEN,
-    whileListening: true,
+    ...SUBSCRIBE_FLAGS,
+    allowedWhileSubscribed: true,
     ...(kind === 'shard' && { keys: SHARD_CHANNELS }),
-    local: (session, args) => session.channels.subscribe(kind, args.slice(1)),
+    local: (session, args) => session.pubsub.subscribe(kind, args.slice(1)),
   };
 }
 
-function unsubscribeRow(name: string, kind: ChannelKind, since: string, what: string): LocalRow {
+function unsubscribeCommand(
+  name: string,
+  kind: ChannelKind,
+  since: string,
+  description: string,
+): LocalCommand {
   return {
     name,
-    summary: `Stops listening to ${what}; without names to all of that kind.`,
+    summary: `Stops listening to ${description}; without names to all of that kind.`,
     ...{ since, group: 'pubsub', complexity: 'O(N) where N is the number of names given.', arity: -1 },
-    ...LISTEN,
-    whileListening: true,
+    ...SUBSCRIBE_FLAGS,
+    allowedWhileSubscribed: true,
     ...(kind === 'shard' && { keys: SHARD_CHANNELS }),
-    local: (session, args) => session.channels.unsubscribe(kind, args.slice(1)),
+    local: (session, args) => session.pubsub.unsubscribe(kind, args.slice(1)),
   };
 }
 
@@ -53,13 +58,13 @@ const publish = {
   group: 'pubsub',
   complexity: 'O(N+M) where N is the number of subscribers of the channel and M that of patterns.',
   arity: 3,
-  ...SPEAK,
-  local: (session, args) => session.channels.publish('channel', args[1]!, args[2]!),
+  ...PUBLISH_FLAGS,
+  local: (session, args) => session.pubsub.publish('channel', args[1]!, args[2]!),
   write(txn, args) {
     txn.publish({ channel: args[1]!, payload: args[2]!, isSharded: false });
     return integer(0);
   },
-} as const satisfies SpeakRow;
+} as const satisfies PublishCommand;
 
 const spublish = {
   name: 'spublish',
@@ -69,69 +74,73 @@ const spublish = {
   group: 'pubsub',
   complexity: 'O(N) where N is the number of subscribers of the channel.',
   arity: 3,
-  ...SPEAK,
+  ...PUBLISH_FLAGS,
   keys: keys(keyAt(1, 'not_key')),
-  local: (session, args) => session.channels.publish('shard', args[1]!, args[2]!),
+  local: (session, args) => session.pubsub.publish('shard', args[1]!, args[2]!),
   write(txn, args) {
     txn.publish({ channel: args[1]!, payload: args[2]!, isSharded: true });
     return integer(0);
   },
-} as const satisfies SpeakRow;
+} as const satisfies PublishCommand;
 
-function channelsRow(name: string, kind: ChannelKind, since: string, what: string): LocalRow {
+function channelsCommand(name: string, kind: ChannelKind, since: string, description: string): LocalCommand {
   return {
     name,
-    summary: `Lists ${what} that somebody listens to.`,
+    summary: `Lists ${description} that somebody listens to.`,
     ...{ since, group: 'pubsub', complexity: 'O(N) where N is the number of active channels.', arity: -2 },
-    ...LOOK,
+    ...INTROSPECTION_FLAGS,
     local(session, args) {
       if (args.length > 3) {
-        const given = quoted(args[1]!);
-        return error(`ERR unknown subcommand or wrong number of arguments for '${given}'. Try PUBSUB HELP.`);
+        const subcommand = quoteArg(args[1]!);
+        return error(
+          `ERR unknown subcommand or wrong number of arguments for '${subcommand}'. Try PUBSUB HELP.`,
+        );
       }
       const [, , pattern] = args;
-      const names = session.channels.active(kind);
+      const names = session.pubsub.activeChannels(kind);
       return array(
-        names.filter((one) => pattern === undefined || globMatches(pattern, one)).map((one) => bulk(one)),
+        names
+          .filter((channel) => pattern === undefined || globMatches(pattern, channel))
+          .map((channel) => bulk(channel)),
       );
     },
   };
 }
 
-function countRow(name: string, kind: ChannelKind, since: string, what: string): LocalRow {
+function numsubCommand(name: string, kind: ChannelKind, since: string, description: string): LocalCommand {
   return {
     name,
-    summary: `Counts the subscribers of ${what}.`,
+    summary: `Counts the subscribers of ${description}.`,
     ...{ since, group: 'pubsub', complexity: 'O(N) where N is the number of channels given.', arity: -2 },
-    ...LOOK,
+    ...INTROSPECTION_FLAGS,
     local: (session, args) => countSubscribers(session, kind, args.slice(2)),
   };
 }
 
 async function countSubscribers(session: Session, kind: ChannelKind, names: Args): Promise<Reply> {
-  const counts = await session.channels.count(kind, names);
+  const counts = await session.pubsub.subscriberCounts(kind, names);
   return array(names.flatMap((name, at) => [bulk(name), integer(counts[at]!)]));
 }
 
-const numpat: LocalRow = {
+const numpat: LocalCommand = {
   name: 'pubsub|numpat',
   summary: 'Counts the patterns that somebody listens to.',
   since: '2.8.0',
   group: 'pubsub',
   complexity: 'O(N) where N is the number of patterns.',
   arity: 2,
-  ...LOOK,
-  local: (session) => integer(session.channels.active('pattern').length),
+  ...INTROSPECTION_FLAGS,
+  local: (session) => integer(session.pubsub.activeChannels('pattern').length),
 };
 
-const help: LocalRow = {
+const help: LocalCommand = {
   name: 'pubsub|help',
   summary: 'Returns helpful text about the different subcommands.',
   since: '6.2.0',
   group: 'pubsub',
   complexity: 'O(1)',
   arity: 2,
-  ...traits([], ['loading', 'stale']),
+  ...flagsAndCategories([], ['loading', 'stale']),
   local: () =>
     helpReply('pubsub', [
       'CHANNELS [<pattern>]',
@@ -148,32 +157,32 @@ const help: LocalRow = {
     ]),
 };
 
-const pubsub: LocalRow = {
+const pubsub: LocalCommand = {
   name: 'pubsub',
   summary: 'A container for Pub/Sub commands.',
   since: '2.8.0',
   group: 'pubsub',
   complexity: 'Depends on subcommand.',
   arity: -2,
-  ...traits([], []),
+  ...flagsAndCategories([], []),
   subcommands: [
-    channelsRow('pubsub|channels', 'channel', '2.8.0', 'channels'),
+    channelsCommand('pubsub|channels', 'channel', '2.8.0', 'channels'),
     help,
     numpat,
-    countRow('pubsub|numsub', 'channel', '2.8.0', 'channels'),
-    channelsRow('pubsub|shardchannels', 'shard', '7.0.0', 'sharded channels'),
-    countRow('pubsub|shardnumsub', 'shard', '7.0.0', 'sharded channels'),
+    numsubCommand('pubsub|numsub', 'channel', '2.8.0', 'channels'),
+    channelsCommand('pubsub|shardchannels', 'shard', '7.0.0', 'sharded channels'),
+    numsubCommand('pubsub|shardnumsub', 'shard', '7.0.0', 'sharded channels'),
   ],
   local: () => error(SYNTAX_ERROR),
 };
 
-export const pubsubRows = [
-  subscribeRow('subscribe', 'channel', '2.0.0', 'channels'),
-  unsubscribeRow('unsubscribe', 'channel', '2.0.0', 'channels'),
-  subscribeRow('psubscribe', 'pattern', '2.0.0', 'channels that match patterns'),
-  unsubscribeRow('punsubscribe', 'pattern', '2.0.0', 'patterns'),
-  subscribeRow('ssubscribe', 'shard', '7.0.0', 'sharded channels'),
-  unsubscribeRow('sunsubscribe', 'shard', '7.0.0', 'sharded channels'),
+export const pubsubCommands = [
+  subscribeCommand('subscribe', 'channel', '2.0.0', 'channels'),
+  unsubscribeCommand('unsubscribe', 'channel', '2.0.0', 'channels'),
+  subscribeCommand('psubscribe', 'pattern', '2.0.0', 'channels that match patterns'),
+  unsubscribeCommand('punsubscribe', 'pattern', '2.0.0', 'patterns'),
+  subscribeCommand('ssubscribe', 'shard', '7.0.0', 'sharded channels'),
+  unsubscribeCommand('sunsubscribe', 'shard', '7.0.0', 'sharded channels'),
   publish,
   spublish,
   pubsub,

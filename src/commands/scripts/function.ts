@@ -1,27 +1,40 @@
 /** FCALL, and FUNCTION, which keeps the libraries of a table. */
 import { array, bulk, error, integer, map, NULL, OK, type Reply } from '../../resp/reply.js';
 import type { View } from '../../slot/model/txn.js';
-import { isWord } from '../core/arguments.js';
-import { traits } from '../core/command-flags.js';
-import { type Args, CommandError, type LocalRow, type ReadRow, type WriteRow } from '../core/command-spec.js';
-import { FUNCTION_NOT_FOUND, quoted, SYNTAX_ERROR } from '../core/errors.js';
+import { isKeyword } from '../core/arguments.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import {
+  type Args,
+  CommandError,
+  type LocalCommand,
+  type ReadCommand,
+  type WriteCommand,
+} from '../core/command-spec.js';
+import { FUNCTION_NOT_FOUND, quoteArg, SYNTAX_ERROR } from '../core/errors.js';
 import { helpReply } from '../core/text-replies.js';
 import { globMatches } from '../util/glob.js';
 import {
-  functionNamed,
-  joined,
-  type KnownLibrary,
-  keepLibraries,
-  librariesOf,
-  payloadOf,
-  readLibraries,
-  withCode,
+  addLibraries,
+  compileLibrary,
+  decodeLibraries,
+  encodeLibraries,
+  findFunction,
+  type LoadedLibrary,
+  loadLibraries,
+  storeLibraries,
 } from './function-libraries.js';
-import { checkFlushMode, checkKeyCount, nothingToKill, READS, scriptInput, WRITES } from './script.js';
-import type { LibraryFunction, ScriptEngine, ScriptPlace } from './script-engine.js';
+import {
+  checkFlushMode,
+  checkKeyCount,
+  nothingToKill,
+  parseScriptInput,
+  SCRIPT_READ_SPEC,
+  SCRIPT_WRITE_SPEC,
+} from './script.js';
+import type { LibraryFunction, ScriptEngine, ScriptEnvironment } from './script-engine.js';
 import { SCRIPT_FLAGS } from './script-engine.js';
 
-const CALL = {
+const CALL_SPEC = {
   since: '7.0.0',
   level: 2,
   group: 'scripting',
@@ -30,90 +43,102 @@ const CALL = {
   validate: (args: Args) => checkKeyCount(args, 'ERR Bad number of keys provided'),
 } as const;
 
-function call(args: Args, place: ScriptPlace, engine: ScriptEngine): Reply {
-  const found = functionNamed(librariesOf(place.view, engine), args[1]!.toString('latin1'));
+function callFunction(args: Args, environment: ScriptEnvironment, engine: ScriptEngine): Reply {
+  const found = findFunction(loadLibraries(environment.view, engine), args[1]!.toString('latin1'));
   if (found === undefined) throw new CommandError(FUNCTION_NOT_FOUND, 'noFunction');
-  return engine.call(found.library.code, found.name, scriptInput(args), place);
+  return engine.call(found.library.code, found.name, parseScriptInput(args), environment);
 }
 
 const fcall = {
   name: 'fcall',
   summary: 'Invokes a function.',
-  ...CALL,
-  ...WRITES,
-  scripts: { kind: 'call', by: 'function', readingName: 'FCALL_RO' },
-  takesRoom: () => true,
-  write: (view, args, context, engine) => call(args, { kind: 'write', view, context }, engine),
-} as const satisfies WriteRow;
+  ...CALL_SPEC,
+  ...SCRIPT_WRITE_SPEC,
+  scripts: { kind: 'call', identifiedBy: 'function', readOnlyCommand: 'FCALL_RO' },
+  mayNeedSpace: () => true,
+  write: (view, args, context, engine) => callFunction(args, { kind: 'write', view, context }, engine),
+} as const satisfies WriteCommand;
 
 const fcallRo = {
   name: 'fcall_ro',
   summary: 'Invokes a read-only function.',
-  ...CALL,
-  ...READS,
-  scripts: { kind: 'call', by: 'function' },
-  read: (view, args, context, engine) => call(args, { kind: 'read', view, context }, engine),
-} as const satisfies ReadRow;
+  ...CALL_SPEC,
+  ...SCRIPT_READ_SPEC,
+  scripts: { kind: 'call', identifiedBy: 'function' },
+  read: (view, args, context, engine) => callFunction(args, { kind: 'read', view, context }, engine),
+} as const satisfies ReadCommand;
 
-const SHARED = { group: 'scripting', since: '7.0.0' } as const;
+const COMMON = { group: 'scripting', since: '7.0.0' } as const;
 /** Functions are changed in the table's first slot, from which the others copy them. */
-const IN_FIRST = {
+const FIRST_SLOT_ROUTING = {
   policy: { request: 'special', response: 'special' },
   scripts: { kind: 'libraries' },
-  holdsNext: true,
+  pausesPipeline: true,
 } as const;
-const CHANGES = { ...SHARED, ...IN_FIRST, ...traits('scripting', ['write', 'noscript']) } as const;
-const ADDS = { ...SHARED, ...IN_FIRST, ...traits('scripting', ['write', 'denyoom', 'noscript']) } as const;
-const TELLS = { ...SHARED, ...IN_FIRST, ...traits('scripting', ['noscript']) } as const;
+const WRITE_SPEC = {
+  ...COMMON,
+  ...FIRST_SLOT_ROUTING,
+  ...flagsAndCategories('scripting', ['write', 'noscript']),
+} as const;
+const DENYOOM_WRITE_SPEC = {
+  ...COMMON,
+  ...FIRST_SLOT_ROUTING,
+  ...flagsAndCategories('scripting', ['write', 'denyoom', 'noscript']),
+} as const;
+const READ_SPEC = {
+  ...COMMON,
+  ...FIRST_SLOT_ROUTING,
+  ...flagsAndCategories('scripting', ['noscript']),
+} as const;
 
-function checkLength(args: Args, most: number): void {
-  if (args.length <= most) return;
-  const shown = quoted(args[1]!);
+function checkLength(args: Args, max: number): void {
+  if (args.length <= max) return;
+  const subcommand = quoteArg(args[1]!);
   throw new CommandError(
-    `ERR unknown subcommand or wrong number of arguments for '${shown}'. Try FUNCTION HELP.`,
+    `ERR unknown subcommand or wrong number of arguments for '${subcommand}'. Try FUNCTION HELP.`,
   );
 }
 
 const load = {
-  ...ADDS,
+  ...DENYOOM_WRITE_SPEC,
   name: 'function|load',
   summary: 'Creates a library.',
   level: 2,
   complexity: 'O(1) (considering compilation time is redundant)',
   arity: -3,
   validate(args: Args) {
-    const unknown = args.slice(2, -1).find((word) => !isWord(word, 'replace'));
-    if (unknown !== undefined) throw new CommandError(`ERR Unknown option given: ${quoted(unknown)}`);
+    const unknown = args.slice(2, -1).find((arg) => !isKeyword(arg, 'replace'));
+    if (unknown !== undefined) throw new CommandError(`ERR Unknown option given: ${quoteArg(unknown)}`);
   },
   write(txn, args, _context, engine) {
-    const added = withCode(args[args.length - 1]!, engine);
-    const libraries = librariesOf(txn, engine);
+    const added = compileLibrary(args[args.length - 1]!, engine);
+    const libraries = loadLibraries(txn, engine);
     const others = libraries.filter(({ name }) => name !== added.name);
     if (others.length < libraries.length && args.length === 3)
       throw new CommandError(`ERR Library '${added.name}' already exists`);
-    keepLibraries(txn, joined(others, [added]));
+    storeLibraries(txn, addLibraries(others, [added]));
     return bulk(added.name);
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 const remove = {
-  ...CHANGES,
+  ...WRITE_SPEC,
   name: 'function|delete',
   summary: 'Deletes a library and its functions.',
   level: 2,
   complexity: 'O(1)',
   arity: 3,
   write(txn, args, _context, engine) {
-    const libraries = librariesOf(txn, engine);
+    const libraries = loadLibraries(txn, engine);
     const others = libraries.filter(({ name }) => name !== args[2]!.toString('latin1'));
     if (others.length === libraries.length) throw new CommandError('ERR Library not found');
-    keepLibraries(txn, others);
+    storeLibraries(txn, others);
     return OK;
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 const flush = {
-  ...CHANGES,
+  ...WRITE_SPEC,
   name: 'function|flush',
   summary: 'Deletes all libraries and functions.',
   level: 2,
@@ -124,23 +149,23 @@ const flush = {
     checkFlushMode(args, 'ERR FUNCTION FLUSH only supports SYNC|ASYNC option');
   },
   write(txn) {
-    keepLibraries(txn, []);
+    storeLibraries(txn, []);
     return OK;
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 const POLICIES = ['flush', 'append', 'replace'] as const;
 
-function restorePolicy(args: Args): (typeof POLICIES)[number] {
-  const word = args[3];
-  if (word === undefined) return 'append';
-  const policy = POLICIES.find((one) => isWord(word, one));
+function parseRestorePolicy(args: Args): (typeof POLICIES)[number] {
+  const arg = args[3];
+  if (arg === undefined) return 'append';
+  const policy = POLICIES.find((candidate) => isKeyword(arg, candidate));
   if (policy !== undefined) return policy;
   throw new CommandError('ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.');
 }
 
 const restore = {
-  ...ADDS,
+  ...DENYOOM_WRITE_SPEC,
   name: 'function|restore',
   summary: 'Restores all functions from a payload.',
   level: 2,
@@ -148,75 +173,75 @@ const restore = {
   arity: -3,
   validate(args: Args) {
     checkLength(args, 4);
-    restorePolicy(args);
+    parseRestorePolicy(args);
   },
   write(txn, args, _context, engine) {
-    const policy = restorePolicy(args);
-    const added = joined(
+    const policy = parseRestorePolicy(args);
+    const added = addLibraries(
       [],
-      readLibraries(args[2]!).map((code) => withCode(code, engine)),
+      decodeLibraries(args[2]!).map((code) => compileLibrary(code, engine)),
     );
     const names = new Set(added.map(({ name }) => name));
-    const libraries = policy === 'flush' ? [] : librariesOf(txn, engine);
-    const twice = libraries.find(({ name }) => names.has(name));
-    if (twice !== undefined && policy === 'append')
-      throw new CommandError(`ERR Library ${twice.name} already exists`);
-    keepLibraries(
+    const libraries = policy === 'flush' ? [] : loadLibraries(txn, engine);
+    const duplicate = libraries.find(({ name }) => names.has(name));
+    if (duplicate !== undefined && policy === 'append')
+      throw new CommandError(`ERR Library ${duplicate.name} already exists`);
+    storeLibraries(
       txn,
-      joined(
+      addLibraries(
         libraries.filter(({ name }) => !names.has(name)),
         added,
       ),
     );
     return OK;
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 const dump = {
-  ...TELLS,
+  ...READ_SPEC,
   name: 'function|dump',
   summary: 'Dumps all libraries into a serialized binary payload.',
   level: 2,
   complexity: 'O(N) where N is the number of functions',
   arity: 2,
-  read: (view, _args, _context, engine) => bulk(payloadOf(librariesOf(view, engine))),
-} as const satisfies ReadRow;
+  read: (view, _args, _context, engine) => bulk(encodeLibraries(loadLibraries(view, engine))),
+} as const satisfies ReadCommand;
 
 const list = {
-  ...TELLS,
+  ...READ_SPEC,
   name: 'function|list',
   summary: 'Returns information about all libraries.',
   level: 2,
   complexity: 'O(N) where N is the number of functions',
   arity: -2,
-  validate: (args: Args) => void listOptions(args),
+  validate: (args: Args) => void parseListOptions(args),
   read(view, args, _context, engine) {
-    const { pattern, withCode: hasCode } = listOptions(args);
-    const shown = librariesOf(view, engine).filter(
+    const { pattern, withCode: hasCode } = parseListOptions(args);
+    const matching = loadLibraries(view, engine).filter(
       ({ name }) => pattern === undefined || globMatches(pattern, Buffer.from(name), { ignoreCase: true }),
     );
-    return array(shown.map((library) => libraryReply(library, hasCode)));
+    return array(matching.map((library) => libraryReply(library, hasCode)));
   },
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
-function listOptions(args: Args): { readonly pattern: Buffer | undefined; readonly withCode: boolean } {
+function parseListOptions(args: Args): { readonly pattern: Buffer | undefined; readonly withCode: boolean } {
   let pattern: Buffer | undefined;
   let hasCode = false;
   for (let at = 2; at < args.length; at++) {
-    const word = args[at]!;
-    if (!hasCode && isWord(word, 'withcode')) {
+    const arg = args[at]!;
+    if (!hasCode && isKeyword(arg, 'withcode')) {
       hasCode = true;
-    } else if (pattern === undefined && isWord(word, 'libraryname')) {
+    } else if (pattern === undefined && isKeyword(arg, 'libraryname')) {
       pattern = args[++at];
       if (pattern === undefined) throw new CommandError('ERR library name argument was not given');
     } else {
-      throw new CommandError(`ERR Unknown argument ${quoted(word)}`);
+      throw new CommandError(`ERR Unknown argument ${quoteArg(arg)}`);
     }
   }
   return { pattern, withCode: hasCode };
 }
 
-function libraryReply({ name, functions, code }: KnownLibrary, hasCode: boolean): Reply {
+function libraryReply({ name, functions, code }: LoadedLibrary, hasCode: boolean): Reply {
   return map([
     [bulk('library_name'), bulk(name)],
     [bulk('engine'), bulk('LUA')],
@@ -226,28 +251,28 @@ function libraryReply({ name, functions, code }: KnownLibrary, hasCode: boolean)
 }
 
 function functionReply({ name, description, flags }: LibraryFunction): Reply {
-  const shown = SCRIPT_FLAGS.filter((flag) => flags.has(flag));
+  const flagNames = SCRIPT_FLAGS.filter((flag) => flags.has(flag));
   return map([
     [bulk('name'), bulk(name)],
     [bulk('description'), description === undefined ? NULL : bulk(Buffer.from(description, 'latin1'))],
-    [bulk('flags'), { kind: 'set', items: shown.map((text) => ({ kind: 'simple', text })) }],
+    [bulk('flags'), { kind: 'set', items: flagNames.map((text) => ({ kind: 'simple', text })) }],
   ]);
 }
 
 const stats = {
-  ...TELLS,
-  ...traits('scripting', ['noscript', 'allow_busy']),
+  ...READ_SPEC,
+  ...flagsAndCategories('scripting', ['noscript', 'allow_busy']),
   name: 'function|stats',
   summary: 'Returns information about a function during execution.',
   level: 2,
   complexity: 'O(1)',
   arity: 2,
   read: (view, _args, _context, engine) => statsReply(view, engine),
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 /** No function can be running when this is asked. */
 function statsReply(view: View, engine: ScriptEngine): Reply {
-  const libraries = librariesOf(view, engine);
+  const libraries = loadLibraries(view, engine);
   const functions = libraries.reduce((sum, library) => sum + library.functions.length, 0);
   const counts = map([
     [bulk('libraries_count'), integer(libraries.length)],
@@ -260,22 +285,22 @@ function statsReply(view: View, engine: ScriptEngine): Reply {
 }
 
 const kill = {
-  ...SHARED,
+  ...COMMON,
   name: 'function|kill',
   summary: 'Terminates a function during execution.',
   complexity: 'O(1)',
   arity: 2,
-  ...traits('scripting', ['noscript', 'allow_busy']),
+  ...flagsAndCategories('scripting', ['noscript', 'allow_busy']),
   local: nothingToKill,
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
 const help = {
-  ...SHARED,
+  ...COMMON,
   name: 'function|help',
   summary: 'Returns helpful text about the different subcommands.',
   complexity: 'O(1)',
   arity: 2,
-  ...traits('scripting', ['loading', 'stale']),
+  ...flagsAndCategories('scripting', ['loading', 'stale']),
   local: () =>
     helpReply('function', [
       'LOAD [REPLACE] <FUNCTION CODE>',
@@ -295,17 +320,17 @@ const help = {
       'RESTORE <PAYLOAD> [FLUSH|APPEND|REPLACE]',
       '    Add libraries; FLUSH removes the others, REPLACE those of the same names.',
     ]),
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
 const functions = {
-  ...SHARED,
+  ...COMMON,
   name: 'function',
   summary: 'A container for function commands.',
   complexity: 'Depends on subcommand.',
   arity: -2,
-  ...traits([], []),
+  ...flagsAndCategories([], []),
   subcommands: [remove, dump, flush, help, kill, list, load, restore, stats],
   local: () => error(SYNTAX_ERROR),
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
-export const functionRows = [fcall, fcallRo, functions] as const;
+export const functionCommands = [fcall, fcallRo, functions] as const;

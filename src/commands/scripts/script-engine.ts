@@ -21,12 +21,12 @@ export interface ScriptInput {
 }
 
 /** Where a script runs: commands that write are refused where there is only a view. */
-export type ScriptPlace = (
+export type ScriptEnvironment = (
   | { readonly kind: 'read'; readonly view: View; readonly context: ReadContext }
   | { readonly kind: 'write'; readonly view: Txn; readonly context: WriteContext }
 ) & {
   /** The error for a known command that the script's user may not run. Absent: it has no limits. */
-  readonly refuses?: (argv: Args) => Reply | undefined;
+  readonly checkPermission?: (argv: Args) => Reply | undefined;
 };
 
 export interface LibraryFunction {
@@ -49,7 +49,7 @@ export interface ScriptEngine {
    * A script's own errors are its reply, and what it wrote before stands, as in Redis. Throws CommandError where nothing may stand: it
    * doesn't compile, or has used up its budget.
    */
-  run(text: Buffer, input: ScriptInput, place: ScriptPlace): Reply;
+  run(text: Buffer, input: ScriptInput, environment: ScriptEnvironment): Reply;
   /** Throws CommandError unless it compiles. */
   check(text: Buffer): void;
   /** The digest by which a script is called: forty digits. */
@@ -57,5 +57,5 @@ export interface ScriptEngine {
   /** What is in a library's code; throws CommandError where it can't be loaded. */
   library(code: Buffer): FunctionLibrary;
   /** As `run`, of a function that the library has. */
-  call(code: Buffer, name: string, input: ScriptInput, place: ScriptPlace): Reply;
+  call(code: Buffer, name: string, input: ScriptInput, environment: ScriptEnvironment): Reply;
 }

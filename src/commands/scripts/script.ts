@@ -7,30 +7,36 @@
  */
 import { array, bulk, error, integer, OK, type Reply } from '../../resp/reply.js';
 import type { View } from '../../slot/model/txn.js';
-import { integerArgument, isWord } from '../core/arguments.js';
-import { traits } from '../core/command-flags.js';
-import { type Args, CommandError, type LocalRow, type ReadRow, type WriteRow } from '../core/command-spec.js';
+import { integerArgument, isKeyword } from '../core/arguments.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import {
+  type Args,
+  CommandError,
+  type LocalCommand,
+  type ReadCommand,
+  type WriteCommand,
+} from '../core/command-spec.js';
 import { NO_SCRIPT, SYNTAX_ERROR } from '../core/errors.js';
 import { countedKeys, keys } from '../core/key-specs.js';
 import { helpReply } from '../core/text-replies.js';
 import type { ScriptFlag, ScriptInput } from './script-engine.js';
-import { scriptHead } from './shebang.js';
+import { parseScriptHeader } from './shebang.js';
 
 /** Internal records of loaded scripts: their text under this and their digest. */
-const LOADED = 'script/';
+const SCRIPT_RECORD_PREFIX = 'script/';
 /** Each slot has them in memory. */
 const LOADED_BYTES_MAX = 8_388_608;
 const DIGEST_DIGITS = 40;
 
 /** What comes behind the name: a count of keys, the keys, and arguments. */
-export function scriptInput(args: Args): ScriptInput {
+export function parseScriptInput(args: Args): ScriptInput {
   const first = 3;
   const last = first + Number(integerArgument(args[2]!));
   return { keys: args.slice(first, last), args: args.slice(last) };
 }
 
-export function checkKeyCount(args: Args, notInteger?: string): void {
-  const count = Number(integerArgument(args[2]!, notInteger));
+export function checkKeyCount(args: Args, notIntegerMessage?: string): void {
+  const count = Number(integerArgument(args[2]!, notIntegerMessage));
   if (count > args.length - 3)
     throw new CommandError("ERR Number of keys can't be greater than number of args");
   if (count < 0) throw new CommandError("ERR Number of keys can't be negative");
@@ -38,12 +44,14 @@ export function checkKeyCount(args: Args, notInteger?: string): void {
 
 function loadedText(view: View, digest: Buffer): Buffer {
   const isDigest = digest.length === DIGEST_DIGITS;
-  const text = isDigest ? view.internal(LOADED + digest.toString('latin1').toLowerCase()) : undefined;
+  const text = isDigest
+    ? view.internal(SCRIPT_RECORD_PREFIX + digest.toString('latin1').toLowerCase())
+    : undefined;
   if (text === undefined) throw new CommandError(NO_SCRIPT, 'noScript');
   return text;
 }
 
-const RUN = {
+const RUN_SPEC = {
   group: 'scripting',
   complexity: 'Depends on the script that is executed.',
   arity: -3,
@@ -54,27 +62,30 @@ const RUN_WEIGHT = 32;
 const RUN_FLAGS = ['noscript', 'stale', 'skip_monitor', 'no_mandatory_keys'] as const;
 export const SCRIPT_KEYS = keys(countedKeys(2, ['RW', 'access', 'update']));
 export const READ_SCRIPT_KEYS = keys(countedKeys(2, ['RO', 'access']));
-export const WRITES = {
-  ...traits('scripting', RUN_FLAGS),
+export const SCRIPT_WRITE_SPEC = {
+  ...flagsAndCategories('scripting', RUN_FLAGS),
   keys: SCRIPT_KEYS,
   weight: (args: Args) => args.length + RUN_WEIGHT,
   mayOnlyRead: () => true,
 } as const;
-export const READS = { ...traits('scripting', ['readonly', ...RUN_FLAGS]), keys: READ_SCRIPT_KEYS } as const;
+export const SCRIPT_READ_SPEC = {
+  ...flagsAndCategories('scripting', ['readonly', ...RUN_FLAGS]),
+  keys: READ_SCRIPT_KEYS,
+} as const;
 
 /** Whether the script says so of itself; one that can't be understood says nothing. */
-export function saysOfItself(text: Buffer, flag: ScriptFlag): boolean {
+export function declaresFlag(text: Buffer, flag: ScriptFlag): boolean {
   try {
-    return scriptHead(text).flags?.has(flag) === true;
-  } catch (thrown) {
-    if (thrown instanceof CommandError) return false;
-    throw thrown;
+    return parseScriptHeader(text).flags?.has(flag) === true;
+  } catch (caught) {
+    if (caught instanceof CommandError) return false;
+    throw caught;
   }
 }
 
 /** A script that doesn't declare otherwise is taken for one that needs memory. */
-function takesRoom(text: Buffer): boolean {
-  return !saysOfItself(text, 'no-writes') && !saysOfItself(text, 'allow-oom');
+function scriptMayNeedSpace(text: Buffer): boolean {
+  return !declaresFlag(text, 'no-writes') && !declaresFlag(text, 'allow-oom');
 }
 
 const evaluate = {
@@ -82,151 +93,153 @@ const evaluate = {
   summary: 'Executes a server-side Lua script.',
   since: '2.6.0',
   level: 2,
-  ...RUN,
-  ...WRITES,
-  scripts: { kind: 'call', by: 'text', readingName: 'EVAL_RO' },
-  takesRoom: (args: Args) => takesRoom(args[1]!),
+  ...RUN_SPEC,
+  ...SCRIPT_WRITE_SPEC,
+  scripts: { kind: 'call', identifiedBy: 'text', readOnlyCommand: 'EVAL_RO' },
+  mayNeedSpace: (args: Args) => scriptMayNeedSpace(args[1]!),
   write: (view, args, context, scripts) =>
-    scripts.run(args[1]!, scriptInput(args), { kind: 'write', view, context }),
-} as const satisfies WriteRow;
+    scripts.run(args[1]!, parseScriptInput(args), { kind: 'write', view, context }),
+} as const satisfies WriteCommand;
 
 const evalsha = {
   name: 'evalsha',
   summary: 'Executes a server-side Lua script by SHA1 digest.',
   since: '2.6.0',
   level: 2,
-  ...RUN,
-  ...WRITES,
-  scripts: { kind: 'call', by: 'digest', readingName: 'EVALSHA_RO', textName: 'EVAL' },
-  takesRoom: () => true,
+  ...RUN_SPEC,
+  ...SCRIPT_WRITE_SPEC,
+  scripts: { kind: 'call', identifiedBy: 'digest', readOnlyCommand: 'EVALSHA_RO', textCommand: 'EVAL' },
+  mayNeedSpace: () => true,
   write: (view, args, context, scripts) =>
-    scripts.run(loadedText(view, args[1]!), scriptInput(args), { kind: 'write', view, context }),
-} as const satisfies WriteRow;
+    scripts.run(loadedText(view, args[1]!), parseScriptInput(args), { kind: 'write', view, context }),
+} as const satisfies WriteCommand;
 
 const evalRo = {
   name: 'eval_ro',
   summary: 'Executes a read-only server-side Lua script.',
   since: '7.0.0',
   level: 2,
-  ...RUN,
-  ...READS,
-  scripts: { kind: 'call', by: 'text' },
+  ...RUN_SPEC,
+  ...SCRIPT_READ_SPEC,
+  scripts: { kind: 'call', identifiedBy: 'text' },
   read: (view, args, context, scripts) =>
-    scripts.run(args[1]!, scriptInput(args), { kind: 'read', view, context }),
-} as const satisfies ReadRow;
+    scripts.run(args[1]!, parseScriptInput(args), { kind: 'read', view, context }),
+} as const satisfies ReadCommand;
 
 const evalshaRo = {
   name: 'evalsha_ro',
   summary: 'Executes a read-only server-side Lua script by SHA1 digest.',
   since: '7.0.0',
   level: 2,
-  ...RUN,
-  ...READS,
-  scripts: { kind: 'call', by: 'digest', textName: 'EVAL_RO' },
+  ...RUN_SPEC,
+  ...SCRIPT_READ_SPEC,
+  scripts: { kind: 'call', identifiedBy: 'digest', textCommand: 'EVAL_RO' },
   read: (view, args, context, scripts) =>
-    scripts.run(loadedText(view, args[1]!), scriptInput(args), { kind: 'read', view, context }),
-} as const satisfies ReadRow;
+    scripts.run(loadedText(view, args[1]!), parseScriptInput(args), { kind: 'read', view, context }),
+} as const satisfies ReadCommand;
 
-const SHARED = { group: 'scripting', since: '2.6.0' } as const;
-const IN_ALL = { request: 'all_shards', response: 'all_succeeded' } as const;
+const COMMON = { group: 'scripting', since: '2.6.0' } as const;
+const ALL_SLOTS = { request: 'all_shards', response: 'all_succeeded' } as const;
 
 const load = {
-  ...SHARED,
+  ...COMMON,
   name: 'script|load',
   summary: 'Loads a server-side Lua script to the script cache.',
   level: 2,
   complexity: 'O(N) with N being the length in bytes of the script body.',
   arity: 3,
-  ...traits('scripting', ['noscript', 'stale']),
-  policy: IN_ALL,
+  ...flagsAndCategories('scripting', ['noscript', 'stale']),
+  policy: ALL_SLOTS,
   scripts: { kind: 'load' },
   write(txn, args, _context, scripts) {
     const text = args[2]!;
     scripts.check(text);
     const digest = scripts.digest(text);
-    const name = LOADED + digest;
+    const name = SCRIPT_RECORD_PREFIX + digest;
     if (txn.internal(name) === undefined) {
-      if (txn.internalBytes(LOADED) + text.length > LOADED_BYTES_MAX)
+      if (txn.internalBytes(SCRIPT_RECORD_PREFIX) + text.length > LOADED_BYTES_MAX)
         throw new CommandError('ERR too many scripts are loaded: SCRIPT FLUSH removes them');
       txn.putInternal(name, text);
     }
     return bulk(digest);
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 const exists = {
-  ...SHARED,
+  ...COMMON,
   name: 'script|exists',
   summary: 'Determines whether server-side Lua scripts exist in the script cache.',
   level: 2,
   complexity: 'O(N) with N being the number of scripts to check.',
   arity: -3,
-  ...traits('scripting', ['noscript']),
+  ...flagsAndCategories('scripting', ['noscript']),
   policy: { request: 'all_shards', response: 'agg_logical_and' },
   scripts: { kind: 'tell' },
   read(view, args) {
-    const names = args.slice(2).map((digest) => LOADED + digest.toString('latin1').toLowerCase());
+    const names = args
+      .slice(2)
+      .map((digest) => SCRIPT_RECORD_PREFIX + digest.toString('latin1').toLowerCase());
     return array(names.map((name) => integer(view.internal(name) === undefined ? 0 : 1)));
   },
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 const flush = {
-  ...SHARED,
+  ...COMMON,
   name: 'script|flush',
   summary: 'Removes all server-side Lua scripts from the script cache.',
   level: 2,
   complexity: 'O(N) with N being the number of scripts in cache.',
   arity: -2,
-  ...traits('scripting', ['noscript']),
-  policy: IN_ALL,
+  ...flagsAndCategories('scripting', ['noscript']),
+  policy: ALL_SLOTS,
   scripts: { kind: 'forget' },
   validate: (args: Args) => checkFlushMode(args, 'ERR SCRIPT FLUSH only support SYNC|ASYNC option'),
   write(txn) {
-    for (const name of txn.internalNames(LOADED)) txn.putInternal(name, undefined);
+    for (const name of txn.internalNames(SCRIPT_RECORD_PREFIX)) txn.putInternal(name, undefined);
     return OK;
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 /** SYNC and ASYNC are the same here. */
-export function checkFlushMode(args: Args, refusal: string): void {
+export function checkFlushMode(args: Args, message: string): void {
   const [, , mode] = args;
-  const isKnown = mode === undefined || isWord(mode, 'sync') || isWord(mode, 'async');
-  if (!isKnown || args.length > 3) throw new CommandError(refusal);
+  const isKnown = mode === undefined || isKeyword(mode, 'sync') || isKeyword(mode, 'async');
+  if (!isKnown || args.length > 3) throw new CommandError(message);
 }
 
 /** A script has the event loop to itself until it ends: whoever can ask to have one killed finds none. */
 export const nothingToKill = (): Reply => error('NOTBUSY No scripts in execution right now.');
 
 const kill = {
-  ...SHARED,
+  ...COMMON,
   name: 'script|kill',
   summary: 'Terminates a server-side Lua script during execution.',
   complexity: 'O(1)',
   arity: 2,
-  ...traits('scripting', ['noscript', 'allow_busy']),
+  ...flagsAndCategories('scripting', ['noscript', 'allow_busy']),
   local: nothingToKill,
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
 const debug = {
-  ...SHARED,
+  ...COMMON,
   since: '3.2.0',
   name: 'script|debug',
   summary: 'Sets the debug mode of server-side Lua scripts. There is none: NO is accepted.',
   complexity: 'O(1)',
   arity: 3,
-  ...traits('scripting', ['noscript']),
+  ...flagsAndCategories('scripting', ['noscript']),
   local: (_session, args) =>
-    isWord(args[2]!, 'no') ? OK : error('ERR SCRIPT DEBUG is not supported: scripts run on all replicas'),
-} as const satisfies LocalRow;
+    isKeyword(args[2]!, 'no') ? OK : error('ERR SCRIPT DEBUG is not supported: scripts run on all replicas'),
+} as const satisfies LocalCommand;
 
 const help = {
-  ...SHARED,
+  ...COMMON,
   since: '5.0.0',
   name: 'script|help',
   summary: 'Returns helpful text about the different subcommands.',
   complexity: 'O(1)',
   arity: 2,
-  ...traits('scripting', ['loading', 'stale']),
+  ...flagsAndCategories('scripting', ['loading', 'stale']),
   local: () =>
     helpReply('script', [
       'DEBUG NO',
@@ -240,17 +253,17 @@ const help = {
       'LOAD <script>',
       '    Keep a script without running it.',
     ]),
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
 const script = {
-  ...SHARED,
+  ...COMMON,
   name: 'script',
   summary: 'A container for Lua scripts management commands.',
   complexity: 'Depends on subcommand.',
   arity: -2,
-  ...traits([], []),
+  ...flagsAndCategories([], []),
   subcommands: [debug, exists, flush, help, kill, load],
   local: () => error(SYNTAX_ERROR),
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
-export const scriptRows = [evaluate, evalsha, evalRo, evalshaRo, script] as const;
+export const scriptCommands = [evaluate, evalsha, evalRo, evalshaRo, script] as const;

@@ -3,16 +3,19 @@
  * of its own user only.
  */
 import { error, integer, OK, type Reply } from '../../resp/reply.js';
-import { integerArgument, isWord, parseInteger, timeoutArgument } from '../core/arguments.js';
-import { CONNECTION_FLAGS, traits } from '../core/command-flags.js';
-import { type Args, CommandError, type LocalRow } from '../core/command-spec.js';
-import { quoted, SYNTAX_ERROR, wrongSubcommandUse } from '../core/errors.js';
-import { forOperators } from '../core/operator-only.js';
+import { integerArgument, isKeyword, parseInteger, timeoutArgument } from '../core/arguments.js';
+import { CONNECTION_FLAGS, flagsAndCategories } from '../core/command-flags.js';
+import { type Args, CommandError, type LocalCommand } from '../core/command-spec.js';
+import { quoteArg, SYNTAX_ERROR, wrongSubcommandUse } from '../core/errors.js';
+import { operatorOnly } from '../core/operator-only.js';
 import { textReply } from '../core/text-replies.js';
 import type { ClientView } from './node-admin.js';
 import type { Session } from './session.js';
 
-const ADMIN = { group: 'connection', ...traits('connection', ['admin', ...CONNECTION_FLAGS]) } as const;
+const ADMIN = {
+  group: 'connection',
+  ...flagsAndCategories('connection', ['admin', ...CONNECTION_FLAGS]),
+} as const;
 
 const list = {
   name: 'client|list',
@@ -22,90 +25,98 @@ const list = {
   arity: -2,
   ...ADMIN,
   local(session, args) {
-    const filter = isWord(args[2] ?? EMPTY, 'id') ? idsFilter(args) : filterOf(session, args);
-    const shown = chosen(session, filter, false);
+    const filter = isKeyword(args[2] ?? EMPTY, 'id') ? parseIdFilter(args) : parseFilter(session, args);
+    const clients = matchingClients(session, filter, false);
     return textReply(
-      shown.map((one) => `${one.id === session.id ? session.describe(args) : one.describe()}\n`).join(''),
+      clients
+        .map((client) => `${client.id === session.id ? session.describe(args) : client.describe()}\n`)
+        .join(''),
     );
   },
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
 const EMPTY = Buffer.alloc(0);
 
 interface Filter {
-  readonly tests: readonly ((client: ClientView) => boolean)[];
+  readonly predicates: readonly ((client: ClientView) => boolean)[];
   /** Undefined: the command's own default. */
-  readonly skipsAsker: boolean | undefined;
+  readonly skipsCaller: boolean | undefined;
 }
 
 /** LIST takes several ids after one word. */
-function idsFilter(args: Args): Filter {
+function parseIdFilter(args: Args): Filter {
   if (args.length === 3) throw new CommandError(SYNTAX_ERROR);
   const ids = args.slice(3).map((id) => Number(integerArgument(id, 'ERR Invalid client ID')));
-  return { tests: [({ id }) => ids.includes(id)], skipsAsker: undefined };
+  return { predicates: [({ id }) => ids.includes(id)], skipsCaller: undefined };
 }
 
 /** Options and values by turns; a client has to fit all of them. */
-function filterOf(session: Session, args: Args): Filter {
+function parseFilter(session: Session, args: Args): Filter {
   if (args.length % 2 === 1) throw new CommandError(SYNTAX_ERROR);
-  let skipsAsker: boolean | undefined;
-  const tests: ((client: ClientView) => boolean)[] = [];
+  let skipsCaller: boolean | undefined;
+  const predicates: ((client: ClientView) => boolean)[] = [];
   for (let at = 2; at < args.length; at += 2) {
     const [option, value] = [args[at]!, args[at + 1]!];
-    if (isWord(option, 'skipme')) skipsAsker = yesOrNo(value);
-    else tests.push(testOf(session, option, value));
+    if (isKeyword(option, 'skipme')) skipsCaller = parseYesNo(value);
+    else predicates.push(parsePredicate(session, option, value));
   }
-  return { tests, skipsAsker };
+  return { predicates, skipsCaller };
 }
 
-function yesOrNo(value: Buffer): boolean {
-  if (isWord(value, 'yes')) return true;
-  if (isWord(value, 'no')) return false;
+function parseYesNo(value: Buffer): boolean {
+  if (isKeyword(value, 'yes')) return true;
+  if (isKeyword(value, 'no')) return false;
   throw new CommandError(SYNTAX_ERROR);
 }
 
-function testOf(session: Session, option: Buffer, value: Buffer): (client: ClientView) => boolean {
+function parsePredicate(session: Session, option: Buffer, value: Buffer): (client: ClientView) => boolean {
   const text = value.toString();
-  if (isWord(option, 'id')) {
-    const wanted = positive(value, 'client-id');
+  if (isKeyword(option, 'id')) {
+    const wanted = parsePositive(value, 'client-id');
     return ({ id }) => id === wanted;
   }
-  if (isWord(option, 'maxage')) {
+  if (isKeyword(option, 'maxage')) {
     integerArgument(value, 'ERR maxage is not an integer or out of range');
-    const least = positive(value, 'maxage');
-    return ({ ageSeconds }) => ageSeconds >= least;
+    const minAge = parsePositive(value, 'maxage');
+    return ({ ageSeconds }) => ageSeconds >= minAge;
   }
-  if (isWord(option, 'addr')) return ({ address }) => address === text;
-  if (isWord(option, 'laddr')) return ({ localAddress }) => localAddress === text;
-  if (isWord(option, 'user')) {
-    if (!session.current.knowsUser(text)) throw new CommandError(`ERR No such user '${quoted(value)}'`);
+  if (isKeyword(option, 'addr')) return ({ address }) => address === text;
+  if (isKeyword(option, 'laddr')) return ({ localAddress }) => localAddress === text;
+  if (isKeyword(option, 'user')) {
+    if (!session.context.userExists(text)) throw new CommandError(`ERR No such user '${quoteArg(value)}'`);
     return ({ user }) => user === text;
   }
-  if (isWord(option, 'type')) return ofType(value);
+  if (isKeyword(option, 'type')) return parseTypePredicate(value);
   throw new CommandError(SYNTAX_ERROR);
 }
 
-function positive(value: Buffer, what: string): number {
+function parsePositive(value: Buffer, optionName: string): number {
   const number = Number(parseInteger(value) ?? 0);
-  if (number < 1) throw new CommandError(`ERR ${what} should be greater than 0`);
+  if (number < 1) throw new CommandError(`ERR ${optionName} should be greater than 0`);
   return number;
 }
 
 /** Types that no client ever has: nodes don't reach each other as Redis' replicas do. */
-const NEVER_SEEN = ['master', 'replica', 'slave'];
+const REPLICATION_CLIENT_TYPES = ['master', 'replica', 'slave'];
 
-function ofType(value: Buffer): (client: ClientView) => boolean {
-  const known = (['normal', 'pubsub'] as const).find((name) => isWord(value, name));
+function parseTypePredicate(value: Buffer): (client: ClientView) => boolean {
+  const known = (['normal', 'pubsub'] as const).find((name) => isKeyword(value, name));
   if (known !== undefined) return ({ type }) => type === known;
-  if (NEVER_SEEN.some((name) => isWord(value, name))) return () => false;
-  throw new CommandError(`ERR Unknown client type '${quoted(value)}'`);
+  if (REPLICATION_CLIENT_TYPES.some((name) => isKeyword(value, name))) return () => false;
+  throw new CommandError(`ERR Unknown client type '${quoteArg(value)}'`);
 }
 
-function chosen(session: Session, { tests, skipsAsker }: Filter, skipsByDefault: boolean): ClientView[] {
-  const skips = skipsAsker ?? skipsByDefault;
+function matchingClients(
+  session: Session,
+  { predicates, skipsCaller }: Filter,
+  skipsByDefault: boolean,
+): ClientView[] {
+  const skips = skipsCaller ?? skipsByDefault;
   return session.node.clients
-    .seenBy(session)
-    .filter((client) => !(skips && client.id === session.id) && tests.every((fits) => fits(client)));
+    .visibleTo(session)
+    .filter(
+      (client) => !(skips && client.id === session.id) && predicates.every((matches) => matches(client)),
+    );
 }
 
 const kill = {
@@ -116,17 +127,21 @@ const kill = {
   arity: -3,
   ...ADMIN,
   local: killClients,
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
 function killClients(session: Session, args: Args): Reply {
   if (args.length === 3) {
     const address = args[2]!.toString();
-    const [client] = chosen(session, { tests: [(one) => one.address === address], skipsAsker: false }, false);
+    const [client] = matchingClients(
+      session,
+      { predicates: [(client) => client.address === address], skipsCaller: false },
+      false,
+    );
     if (client === undefined) return error('ERR No such client');
     client.kill();
     return OK;
   }
-  const clients = chosen(session, filterOf(session, args), true);
+  const clients = matchingClients(session, parseFilter(session, args), true);
   for (const client of clients) client.kill();
   return integer(clients.length);
 }
@@ -138,16 +153,16 @@ const pause = {
   complexity: 'O(1)',
   arity: -3,
   ...ADMIN,
-  local: forOperators((session, args) => {
+  local: operatorOnly((session, args) => {
     if (args.length > 4) return error(wrongSubcommandUse('client', args[1]!));
-    const which =
-      args.length === 3 ? 'all' : (['all', 'write'] as const).find((word) => isWord(args[3]!, word));
-    if (which === undefined) return error('ERR CLIENT PAUSE mode must be WRITE or ALL');
-    const forMs = timeoutArgument(args[2]!);
-    session.node.clients.pauseFor(forMs === Number.POSITIVE_INFINITY ? 0 : forMs, which);
+    const mode =
+      args.length === 3 ? 'all' : (['all', 'write'] as const).find((name) => isKeyword(args[3]!, name));
+    if (mode === undefined) return error('ERR CLIENT PAUSE mode must be WRITE or ALL');
+    const durationMs = timeoutArgument(args[2]!);
+    session.node.clients.pauseFor(durationMs === Number.POSITIVE_INFINITY ? 0 : durationMs, mode);
     return OK;
   }),
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
 const unpause = {
   name: 'client|unpause',
@@ -156,25 +171,25 @@ const unpause = {
   complexity: 'O(N) Where N is the number of paused clients',
   arity: 2,
   ...ADMIN,
-  local: forOperators((session) => {
+  local: operatorOnly((session) => {
     session.node.clients.unpause();
     return OK;
   }),
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
 /** A command of its own, and no part of CLIENT. */
-export const monitorRow: LocalRow = {
+export const monitorCommand: LocalCommand = {
   name: 'monitor',
   summary: 'Listens for all requests that clients send to this node, in real time.',
   since: '1.0.0',
   group: 'server',
   complexity: 'Depends on what clients ask for.',
   arity: 1,
-  ...traits([], ['admin', ...CONNECTION_FLAGS]),
-  local: forOperators((session) => {
+  ...flagsAndCategories([], ['admin', ...CONNECTION_FLAGS]),
+  local: operatorOnly((session) => {
     session.node.clients.monitor(session, true);
     return OK;
   }),
 };
 
-export const othersRows: readonly LocalRow[] = [kill, list, pause, unpause];
+export const clientAdminCommands: readonly LocalCommand[] = [kill, list, pause, unpause];

@@ -1,8 +1,8 @@
 /** CLIENT UNBLOCK: ends the wait of another client, as if its time were over or with an error. */
 import { error, integer, type Reply } from '../../resp/reply.js';
-import { integerArgument, isWord } from '../core/arguments.js';
-import { CONNECTION_FLAGS, traits } from '../core/command-flags.js';
-import type { Args, LocalRow } from '../core/command-spec.js';
+import { integerArgument, isKeyword } from '../core/arguments.js';
+import { CONNECTION_FLAGS, flagsAndCategories } from '../core/command-flags.js';
+import type { Args, LocalCommand } from '../core/command-spec.js';
 import type { Session } from './session.js';
 
 export const unblock = {
@@ -12,14 +12,14 @@ export const unblock = {
   group: 'connection',
   complexity: 'O(1)',
   arity: -3,
-  ...traits('connection', ['admin', ...CONNECTION_FLAGS]),
+  ...flagsAndCategories('connection', ['admin', ...CONNECTION_FLAGS]),
   local: unblockClient,
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
 async function unblockClient(session: Session, args: Args): Promise<Reply> {
-  const [, , clientId, how] = args;
-  const isError = how !== undefined && isWord(how, 'error');
-  if (args.length > 4 || (how !== undefined && !isError && !isWord(how, 'timeout'))) {
+  const [, , clientId, mode] = args;
+  const isError = mode !== undefined && isKeyword(mode, 'error');
+  if (args.length > 4 || (mode !== undefined && !isError && !isKeyword(mode, 'timeout'))) {
     return error('ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR');
   }
   const id = Number(integerArgument(clientId!));

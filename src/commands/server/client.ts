@@ -3,18 +3,18 @@
  * holds anyway: nothing is evicted, and reads leave no mark on keys.
  */
 import { bulk, error, integer, NULL, OK, type Reply } from '../../resp/reply.js';
-import { isWord } from '../core/arguments.js';
-import { CONNECTION_FLAGS, traits } from '../core/command-flags.js';
-import { type Args, CommandError, type LocalRow } from '../core/command-spec.js';
-import { quoted, SYNTAX_ERROR } from '../core/errors.js';
+import { isKeyword } from '../core/arguments.js';
+import { CONNECTION_FLAGS, flagsAndCategories } from '../core/command-flags.js';
+import { type Args, CommandError, type LocalCommand } from '../core/command-spec.js';
+import { quoteArg, SYNTAX_ERROR } from '../core/errors.js';
 import { helpReply, textReply } from '../core/text-replies.js';
-import { othersRows } from './client-admin.js';
-import { trackingRows } from './client-tracking.js';
+import { clientAdminCommands } from './client-admin.js';
+import { trackingCommands } from './client-tracking.js';
 import { unblock } from './client-unblock.js';
 import type { Session } from './session.js';
 
-const PLAIN = traits('connection', CONNECTION_FLAGS);
-const ADMIN = traits('connection', ['admin', ...CONNECTION_FLAGS]);
+const PLAIN = flagsAndCategories('connection', CONNECTION_FLAGS);
+const ADMIN = flagsAndCategories('connection', ['admin', ...CONNECTION_FLAGS]);
 
 const id = {
   name: 'client|id',
@@ -25,7 +25,7 @@ const id = {
   arity: 2,
   ...PLAIN,
   local: (session) => integer(session.id),
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
 const getname = {
   name: 'client|getname',
@@ -36,7 +36,7 @@ const getname = {
   arity: 2,
   ...PLAIN,
   local: (session) => (session.name === '' ? NULL : bulk(session.name)),
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
 const setname = {
   name: 'client|setname',
@@ -47,13 +47,13 @@ const setname = {
   arity: 3,
   ...PLAIN,
   local(session, args) {
-    session.name = clientName(args[2]!);
+    session.name = parseClientName(args[2]!);
     return OK;
   },
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
 /** CLIENT LIST separates fields by spaces: a name must not hold any. */
-export function clientName(bytes: Buffer): string {
+export function parseClientName(bytes: Buffer): string {
   if (!isPrintable(bytes)) {
     throw new CommandError('ERR Client names cannot contain spaces, newlines or special characters.');
   }
@@ -73,16 +73,16 @@ const setinfo = {
   arity: 4,
   ...PLAIN,
   local: setInfo,
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
 function setInfo(session: Session, args: Args): Reply {
   const attribute = args[2]!;
-  const isName = isWord(attribute, 'lib-name');
-  if (!isName && !isWord(attribute, 'lib-ver')) {
-    return error(`ERR Unrecognized option '${quoted(attribute)}'`);
+  const isName = isKeyword(attribute, 'lib-name');
+  if (!isName && !isKeyword(attribute, 'lib-ver')) {
+    return error(`ERR Unrecognized option '${quoteArg(attribute)}'`);
   }
   if (!isPrintable(args[3]!)) {
-    return error(`ERR ${quoted(attribute)} cannot contain spaces, newlines or special characters.`);
+    return error(`ERR ${quoteArg(attribute)} cannot contain spaces, newlines or special characters.`);
   }
   session[isName ? 'libName' : 'libVersion'] = args[3]!.toString('latin1');
   return OK;
@@ -97,10 +97,10 @@ const info = {
   arity: 2,
   ...PLAIN,
   local: (session, args) => textReply(`${session.describe(args)}\n`),
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
-function onOrOff(_session: Session, args: Args): Reply {
-  return isWord(args[2]!, 'on') || isWord(args[2]!, 'off') ? OK : error(SYNTAX_ERROR);
+function acceptOnOrOff(_session: Session, args: Args): Reply {
+  return isKeyword(args[2]!, 'on') || isKeyword(args[2]!, 'off') ? OK : error(SYNTAX_ERROR);
 }
 
 const noEvict = {
@@ -111,8 +111,8 @@ const noEvict = {
   complexity: 'O(1)',
   arity: 3,
   ...ADMIN,
-  local: onOrOff,
-} as const satisfies LocalRow;
+  local: acceptOnOrOff,
+} as const satisfies LocalCommand;
 
 const noTouch = {
   name: 'client|no-touch',
@@ -122,8 +122,8 @@ const noTouch = {
   complexity: 'O(1)',
   arity: 3,
   ...PLAIN,
-  local: onOrOff,
-} as const satisfies LocalRow;
+  local: acceptOnOrOff,
+} as const satisfies LocalCommand;
 
 const reply = {
   name: 'client|reply',
@@ -133,14 +133,14 @@ const reply = {
   complexity: 'O(1)',
   arity: 3,
   ...PLAIN,
-  setsReplies: true,
+  setsReplyMode: true,
   local(session, args) {
-    const mode = (['on', 'off', 'skip'] as const).find((word) => isWord(args[2]!, word));
+    const mode = (['on', 'off', 'skip'] as const).find((name) => isKeyword(args[2]!, name));
     if (mode === undefined) return error(SYNTAX_ERROR);
-    session.replies.turn(mode);
+    session.replies.setMode(mode);
     return OK;
   },
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
 const help = {
   name: 'client|help',
@@ -149,7 +149,7 @@ const help = {
   group: 'connection',
   complexity: 'O(1)',
   arity: 2,
-  ...traits('connection', ['loading', 'stale']),
+  ...flagsAndCategories('connection', ['loading', 'stale']),
   local: () =>
     helpReply('client', [
       'GETNAME',
@@ -182,19 +182,19 @@ const help = {
       'UNPAUSE',
       '    End the pause.',
     ]),
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
-export const clientRow: LocalRow = {
+export const clientCommand: LocalCommand = {
   name: 'client',
   summary: 'A container for client connection commands.',
   since: '2.4.0',
   group: 'connection',
   complexity: 'Depends on subcommand.',
   arity: -2,
-  ...traits([], []),
+  ...flagsAndCategories([], []),
   subcommands: [
-    ...othersRows,
-    ...trackingRows,
+    ...clientAdminCommands,
+    ...trackingCommands,
     getname,
     help,
     id,
@@ -205,6 +205,6 @@ export const clientRow: LocalRow = {
     setinfo,
     setname,
     unblock,
-  ].map((row) => ({ ...row, keepsCaching: true })),
+  ].map((spec) => ({ ...spec, keepsCachingFlag: true })),
   local: () => error(SYNTAX_ERROR),
 };

@@ -15,8 +15,8 @@ import { array, bulk, error, integer, map, OK, type Reply } from '../../resp/rep
 import { HASH_SLOTS, hash14 } from '../../slot/model/hash-slot.js';
 import { pushAll } from '../../util/lists.js';
 import { integerArgument } from '../core/arguments.js';
-import { traits } from '../core/command-flags.js';
-import { CommandError, type LocalRow, type RowBase } from '../core/command-spec.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import { type CommandBase, CommandError, type LocalCommand } from '../core/command-spec.js';
 import { SYNTAX_ERROR } from '../core/errors.js';
 import { helpReply, textReply } from '../core/text-replies.js';
 import type { ClusterNodeView, ClusterRangeView, TableView } from './session.js';
@@ -27,29 +27,29 @@ const SHARED = { group: 'cluster', complexity: 'O(N) where N is the number of no
 const DISABLED = 'ERR This instance has cluster support disabled';
 
 function subcommand(
-  fields: Pick<RowBase, 'name' | 'summary' | 'since'> & Pick<LocalRow, 'local'>,
+  fields: Pick<CommandBase, 'name' | 'summary' | 'since'> & Pick<LocalCommand, 'local'>,
   arity = 2,
   flags: readonly string[] = ['loading', 'stale'],
-): LocalRow {
-  const row = { ...SHARED, arity, ...traits([], flags), ...fields };
-  if (row.name === 'cluster|slots') return row;
+): LocalCommand {
+  const spec = { ...SHARED, arity, ...flagsAndCategories([], flags), ...fields };
+  if (spec.name === 'cluster|slots') return spec;
   return {
-    ...row,
+    ...spec,
     local: (session, args) => (session.port === 'plain' ? error(DISABLED) : fields.local(session, args)),
   };
 }
 
 /** Hash slots in a row, and the node that clients are sent to for them. */
-interface Served {
+interface ServedRange {
   readonly first: number;
   readonly last: number;
   readonly nodeId: number;
 }
 
 /** What one node serves lies together where it can. */
-function servedRanges(ranges: readonly ClusterRangeView[], nodes: readonly ClusterNodeView[]): Served[] {
+function servedRanges(ranges: readonly ClusterRangeView[], nodes: readonly ClusterNodeView[]): ServedRange[] {
   const reachable = new Set(nodes.filter((node) => node.reachable).map((node) => node.nodeId));
-  const served: Served[] = [];
+  const served: ServedRange[] = [];
   for (const { first, last, leaderNodeId, followerNodeIds } of ranges) {
     const nodeId = leaderNodeId ?? followerNodeIds.find((id) => reachable.has(id)) ?? followerNodeIds[0];
     const before = served.at(-1);
@@ -63,16 +63,16 @@ function servedRanges(ranges: readonly ClusterRangeView[], nodes: readonly Clust
 
 interface Master {
   readonly node: ClusterNodeView;
-  readonly served: readonly Served[];
+  readonly served: readonly ServedRange[];
   readonly replicas: readonly ClusterNodeView[];
 }
 
 /** Every node once, also those that serve nothing. */
-function mastersOf(table: TableView, ranges: readonly ClusterRangeView[]): Master[] {
+function listMasters(table: TableView, ranges: readonly ClusterRangeView[]): Master[] {
   const nodes = table.nodes();
   const served = servedRanges(ranges, nodes);
   const masterIds = new Set(served.map(({ nodeId }) => nodeId));
-  const replicas = masterIds.size === 1 ? replicasOf(nodes, ranges, masterIds) : [];
+  const replicas = masterIds.size === 1 ? fullReplicas(nodes, ranges, masterIds) : [];
   return nodes
     .filter((node) => !replicas.includes(node))
     .map((node) => ({
@@ -83,7 +83,7 @@ function mastersOf(table: TableView, ranges: readonly ClusterRangeView[]): Maste
 }
 
 /** Nodes with a copy of all that the one master serves. */
-function replicasOf(
+function fullReplicas(
   nodes: readonly ClusterNodeView[],
   ranges: readonly ClusterRangeView[],
   masterIds: ReadonlySet<number>,
@@ -99,21 +99,21 @@ const slots = subcommand({
   summary: 'Returns the mapping of cluster slots to nodes.',
   since: '3.0.0',
   async local({ table }) {
-    const masters = mastersOf(table, await table.ranges());
+    const masters = listMasters(table, await table.ranges());
     const entries = masters.flatMap(({ node, served, replicas }) => {
       // As in Redis: clients are to read from replicas that are there.
-      const places = [node, ...replicas.filter(({ reachable }) => reachable)].map(placeOf);
-      return served.map(({ first, last }) => ({ first, last, places }));
+      const endpoints = [node, ...replicas.filter(({ reachable }) => reachable)].map(endpointReply);
+      return served.map(({ first, last }) => ({ first, last, endpoints }));
     });
     return array(
       entries
         .sort((a, b) => a.first - b.first)
-        .map(({ first, last, places }) => array([integer(first), integer(last), ...places])),
+        .map(({ first, last, endpoints }) => array([integer(first), integer(last), ...endpoints])),
     );
   },
 });
 
-function placeOf({ host, clusterPort, clusterNodeName }: ClusterNodeView): Reply {
+function endpointReply({ host, clusterPort, clusterNodeName }: ClusterNodeView): Reply {
   return array([bulk(host), integer(clusterPort), bulk(clusterNodeName), map([])]);
 }
 
@@ -121,13 +121,16 @@ const shards = subcommand({
   name: 'cluster|shards',
   summary: 'Returns the mapping of cluster slots to shards.',
   since: '7.0.0',
-  local: async ({ table }) => array(mastersOf(table, await table.ranges()).map(shardEntry)),
+  local: async ({ table }) => array(listMasters(table, await table.ranges()).map(shardEntry)),
 });
 
 function shardEntry({ node, served, replicas }: Master): Reply {
   return map([
     [bulk('slots'), array(served.flatMap(({ first, last }) => [integer(first), integer(last)]))],
-    [bulk('nodes'), array([shardNode(node, 'master'), ...replicas.map((one) => shardNode(one, 'replica'))])],
+    [
+      bulk('nodes'),
+      array([shardNode(node, 'master'), ...replicas.map((replica) => shardNode(replica, 'replica'))]),
+    ],
   ]);
 }
 
@@ -151,7 +154,7 @@ const nodes = subcommand(
     async local({ table }) {
       const ranges = await table.ranges();
       return textReply(
-        mastersOf(table, ranges)
+        listMasters(table, ranges)
           .flatMap((master) => nodeLines(master, ranges))
           .join(''),
       );
@@ -165,10 +168,10 @@ function nodeLines(
   { node, served, replicas }: Master,
   ranges: readonly ClusterRangeView[],
 ): readonly string[] {
-  const epoch = termOf(ranges.filter(({ leaderNodeId }) => leaderNodeId === node.nodeId));
-  const bounds = served.map(({ first, last }) => (first === last ? `${first}` : `${first}-${last}`));
+  const epoch = highestTerm(ranges.filter(({ leaderNodeId }) => leaderNodeId === node.nodeId));
+  const slotRanges = served.map(({ first, last }) => (first === last ? `${first}` : `${first}-${last}`));
   return [
-    nodeLine(node, 'master', ['-', 0, 0, epoch], bounds),
+    nodeLine(node, 'master', ['-', 0, 0, epoch], slotRanges),
     ...replicas.map((replica) => nodeLine(replica, 'slave', [node.clusterNodeName, 0, 0, epoch], [])),
   ];
 }
@@ -178,15 +181,15 @@ function nodeLine(
   node: ClusterNodeView,
   role: 'master' | 'slave',
   state: readonly (string | number)[],
-  bounds: readonly string[],
+  slotRanges: readonly string[],
 ): string {
   const flags = [...(node.self ? ['myself'] : []), role, ...(node.reachable ? [] : ['fail?'])].join(',');
   const link = node.reachable ? 'connected' : 'disconnected';
   const address = `${node.host}:${node.clusterPort}@0`;
-  return `${[node.clusterNodeName, address, flags, ...state, link, ...bounds].join(' ')}\n`;
+  return `${[node.clusterNodeName, address, flags, ...state, link, ...slotRanges].join(' ')}\n`;
 }
 
-function termOf(ranges: readonly ClusterRangeView[]): number {
+function highestTerm(ranges: readonly ClusterRangeView[]): number {
   return ranges.reduce((highest, { term }) => Math.max(highest, term), 0);
 }
 
@@ -203,8 +206,8 @@ const info = subcommand(
 
 function infoText(table: TableView, ranges: readonly ClusterRangeView[], selfId: number): string {
   const led = ranges.filter(({ leaderNodeId }) => leaderNodeId !== undefined);
-  const assigned = hashSlots(ranges);
-  const served = hashSlots(led);
+  const assigned = countHashSlots(ranges);
+  const served = countHashSlots(led);
   const fields: readonly (readonly [string, string | number])[] = [
     ['cluster_state', served === HASH_SLOTS ? 'ok' : 'fail'],
     ['cluster_slots_assigned', assigned],
@@ -213,8 +216,8 @@ function infoText(table: TableView, ranges: readonly ClusterRangeView[], selfId:
     ['cluster_slots_fail', 0],
     ['cluster_known_nodes', table.nodes().length],
     ['cluster_size', new Set(led.map(({ leaderNodeId }) => leaderNodeId)).size],
-    ['cluster_current_epoch', termOf(ranges)],
-    ['cluster_my_epoch', termOf(led.filter(({ leaderNodeId }) => leaderNodeId === selfId))],
+    ['cluster_current_epoch', highestTerm(ranges)],
+    ['cluster_my_epoch', highestTerm(led.filter(({ leaderNodeId }) => leaderNodeId === selfId))],
     ['cluster_stats_messages_sent', 0],
     ['cluster_stats_messages_received', 0],
     ['total_cluster_links_buffer_limit_exceeded', 0],
@@ -222,7 +225,7 @@ function infoText(table: TableView, ranges: readonly ClusterRangeView[], selfId:
   return fields.map(([field, value]) => `${field}:${value}\r\n`).join('');
 }
 
-function hashSlots(ranges: readonly ClusterRangeView[]): number {
+function countHashSlots(ranges: readonly ClusterRangeView[]): number {
   return ranges.reduce((sum, { first, last }) => sum + last - first + 1, 0);
 }
 
@@ -332,19 +335,19 @@ const help = subcommand({
     ]),
 });
 
-const cluster: LocalRow = {
+const cluster: LocalCommand = {
   name: 'cluster',
   summary: 'A container for Redis Cluster commands.',
   since: '3.0.0',
   group: 'cluster',
   complexity: 'Depends on subcommand.',
   arity: -2,
-  ...traits([], []),
+  ...flagsAndCategories([], []),
   subcommands: [countkeysinslot, getkeysinslot, help, info, keyslot, myid, nodes, shards, slots, slotstats],
   local: () => error(SYNTAX_ERROR),
 };
 
-function readMode(name: 'readonly' | 'readwrite', summary: string): LocalRow {
+function readModeCommand(name: 'readonly' | 'readwrite', summary: string): LocalCommand {
   return {
     name,
     summary,
@@ -352,16 +355,16 @@ function readMode(name: 'readonly' | 'readwrite', summary: string): LocalRow {
     group: 'cluster',
     complexity: 'O(1)',
     arity: 1,
-    ...traits('connection', ['fast', 'loading', 'stale']),
+    ...flagsAndCategories('connection', ['fast', 'loading', 'stale']),
     local: (session) => {
-      session.readsHere = name === 'readonly';
+      session.allowFollowerRead = name === 'readonly';
       return OK;
     },
   };
 }
 
-export const clusterRows = [
+export const clusterCommands = [
   cluster,
-  readMode('readonly', 'Reads are served by the replica on this node, linearizable.'),
-  readMode('readwrite', 'Reads go to the leader again.'),
+  readModeCommand('readonly', 'Reads are served by the replica on this node, linearizable.'),
+  readModeCommand('readwrite', 'Reads go to the leader again.'),
 ] as const;

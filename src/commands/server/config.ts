@@ -5,15 +5,15 @@
  * the operator's, and isn't written to. RESETSTAT lets INFO's counters begin anew; metrics never go backwards.
  */
 import { bulk, error, map, OK, type Reply } from '../../resp/reply.js';
-import { CONNECTION_FLAGS, traits } from '../core/command-flags.js';
-import type { Args, LocalRow } from '../core/command-spec.js';
+import { CONNECTION_FLAGS, flagsAndCategories } from '../core/command-flags.js';
+import type { Args, LocalCommand } from '../core/command-spec.js';
 import { SYNTAX_ERROR } from '../core/errors.js';
-import { forOperators } from '../core/operator-only.js';
+import { operatorOnly } from '../core/operator-only.js';
 import { helpReply } from '../core/text-replies.js';
 import { globMatches } from '../util/glob.js';
 import type { Session } from './session.js';
 
-const ADMIN = traits([], ['admin', ...CONNECTION_FLAGS]);
+const ADMIN = flagsAndCategories([], ['admin', ...CONNECTION_FLAGS]);
 
 const get = {
   name: 'config|get',
@@ -24,15 +24,15 @@ const get = {
   arity: -3,
   ...ADMIN,
   local: getConfig,
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
 function getConfig(session: Session, args: Args): Reply {
   const patterns = args.slice(2);
-  const wanted = session.node.config().filter(([name]) => {
+  const matching = session.node.config().filter(([name]) => {
     const text = Buffer.from(name);
     return patterns.some((pattern) => globMatches(pattern, text, { ignoreCase: true }));
   });
-  return map(wanted.map(([name, value]) => [bulk(name), bulk(value)] as const));
+  return map(matching.map(([name, value]) => [bulk(name), bulk(value)] as const));
 }
 
 const set = {
@@ -43,15 +43,15 @@ const set = {
   complexity: 'O(N) when N is the number of configuration parameters provided',
   arity: -4,
   ...ADMIN,
-  local: forOperators((session, args) => {
+  local: operatorOnly((session, args) => {
     if (args.length % 2 === 1) return error(SYNTAX_ERROR);
-    const words = args.slice(2).map(String);
+    const texts = args.slice(2).map(String);
     session.node.changeSettings(
-      words.flatMap((name, at) => (at % 2 === 0 ? [[name, words[at + 1]!] as const] : [])),
+      texts.flatMap((name, at) => (at % 2 === 0 ? [[name, texts[at + 1]!] as const] : [])),
     );
     return OK;
   }),
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
 const rewrite = {
   name: 'config|rewrite',
@@ -66,7 +66,7 @@ const rewrite = {
       'ERR CONFIG REWRITE is not supported: what CONFIG SET changed lasts until the node stops, ' +
         'write it into its configuration file to keep it',
     ),
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
 const resetstat = {
   name: 'config|resetstat',
@@ -76,11 +76,11 @@ const resetstat = {
   complexity: 'O(1)',
   arity: 2,
   ...ADMIN,
-  local: forOperators((session) => {
+  local: operatorOnly((session) => {
     session.node.resetStats();
     return OK;
   }),
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
 const help = {
   name: 'config|help',
@@ -89,7 +89,7 @@ const help = {
   group: 'server',
   complexity: 'O(1)',
   arity: 2,
-  ...traits([], ['loading', 'stale']),
+  ...flagsAndCategories([], ['loading', 'stale']),
   local: () =>
     helpReply('config', [
       'GET <pattern>',
@@ -101,16 +101,16 @@ const help = {
       'REWRITE',
       '    Refused: the configuration file is yours.',
     ]),
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
-export const configRow: LocalRow = {
+export const configCommand: LocalCommand = {
   name: 'config',
   summary: 'A container for server configuration commands.',
   since: '2.0.0',
   group: 'server',
   complexity: 'Depends on subcommand.',
   arity: -2,
-  ...traits([], []),
+  ...flagsAndCategories([], []),
   subcommands: [get, help, resetstat, rewrite, set],
   local: () => error(SYNTAX_ERROR),
 };

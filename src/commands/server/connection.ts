@@ -5,11 +5,11 @@
  * The user of AUTH names a table (`default` is table 0); what a password opens is the session's to know.
  */
 import { array, bulk, error, integer, map, OK, type Reply, simple } from '../../resp/reply.js';
-import { integerArgument, isWord } from '../core/arguments.js';
-import { CONNECTION_FLAGS, traits } from '../core/command-flags.js';
-import { type Args, CommandError, type LocalRow } from '../core/command-spec.js';
-import { quoted, SYNTAX_ERROR, wrongArity } from '../core/errors.js';
-import { clientName } from './client.js';
+import { integerArgument, isKeyword } from '../core/arguments.js';
+import { CONNECTION_FLAGS, flagsAndCategories } from '../core/command-flags.js';
+import { type Args, CommandError, type LocalCommand } from '../core/command-spec.js';
+import { quoteArg, SYNTAX_ERROR, wrongArity } from '../core/errors.js';
+import { parseClientName } from './client.js';
 import { moduleList } from './module.js';
 import type { Session } from './session.js';
 
@@ -30,9 +30,9 @@ const hello = {
   group: 'connection',
   complexity: 'O(1)',
   arity: -1,
-  ...traits('connection', UNAUTHENTICATED),
+  ...flagsAndCategories('connection', UNAUTHENTICATED),
   local: runHello,
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
 interface HelloOptions {
   /** undefined: as it is. */
@@ -42,7 +42,7 @@ interface HelloOptions {
 }
 
 async function runHello(session: Session, args: Args): Promise<Reply> {
-  const { protocol, credentials, name } = helloOptions(args);
+  const { protocol, credentials, name } = parseHelloOptions(args);
   if (credentials !== undefined) {
     const reply = await authenticate(session, args, credentials.table, credentials.password);
     if (reply.kind === 'error') return reply;
@@ -59,19 +59,19 @@ function protocolArgument(bytes: Buffer): 2 | 3 {
   return version;
 }
 
-function helloOptions(args: Args): HelloOptions {
+function parseHelloOptions(args: Args): HelloOptions {
   const protocol = args[1] && protocolArgument(args[1]);
   let options: HelloOptions = { protocol, credentials: undefined, name: undefined };
   for (let at = 2; at < args.length; at++) {
-    const more = args.length - 1 - at;
-    if (isWord(args[at]!, 'auth') && more >= 2) {
+    const remaining = args.length - 1 - at;
+    if (isKeyword(args[at]!, 'auth') && remaining >= 2) {
       options = { ...options, credentials: { table: args[at + 1]!.toString(), password: args[at + 2]! } };
       at += 2;
-    } else if (isWord(args[at]!, 'setname') && more >= 1) {
-      options = { ...options, name: clientName(args[at + 1]!) };
+    } else if (isKeyword(args[at]!, 'setname') && remaining >= 1) {
+      options = { ...options, name: parseClientName(args[at + 1]!) };
       at += 1;
     } else {
-      throw new CommandError(`ERR Syntax error in HELLO option '${quoted(args[at]!)}'`);
+      throw new CommandError(`ERR Syntax error in HELLO option '${quoteArg(args[at]!)}'`);
     }
   }
   return options;
@@ -96,7 +96,7 @@ async function authenticate(
   user: string | undefined,
   password: Buffer,
 ): Promise<Reply> {
-  const reply = await session.current.authenticate(user, password);
+  const reply = await session.context.authenticate(user, password);
   if (reply.kind === 'error' && reply.why === 'wrongPassword') {
     session.node.deniedAccesses.add({
       reason: 'auth',
@@ -116,13 +116,13 @@ const auth = {
   group: 'connection',
   complexity: 'O(1)',
   arity: -2,
-  ...traits('connection', UNAUTHENTICATED),
+  ...flagsAndCategories('connection', UNAUTHENTICATED),
   local(session, args) {
     if (args.length > 3) return error(SYNTAX_ERROR);
     const table = args.length === 3 ? args[1]!.toString() : undefined;
     return authenticate(session, args, table, args.at(-1)!);
   },
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
 const select = {
   name: 'select',
@@ -131,10 +131,10 @@ const select = {
   group: 'connection',
   complexity: 'O(1)',
   arity: 2,
-  ...traits('connection', FAST),
-  inTransaction: 'turns',
-  local: (session, args) => session.current.select(args[1]!.toString()),
-} as const satisfies LocalRow;
+  ...flagsAndCategories('connection', FAST),
+  transactionRole: 'turns',
+  local: (session, args) => session.context.select(args[1]!.toString()),
+} as const satisfies LocalCommand;
 
 const ping = {
   name: 'ping',
@@ -143,15 +143,15 @@ const ping = {
   group: 'connection',
   complexity: 'O(1)',
   arity: -1,
-  ...traits('connection', ['fast']),
-  whileListening: true,
+  ...flagsAndCategories('connection', ['fast']),
+  allowedWhileSubscribed: true,
   local(session, args) {
     if (args.length > 2) return error(wrongArity('ping'));
-    if (session.protocol === 2 && session.channels.isListening)
+    if (session.protocol === 2 && session.pubsub.isSubscribed)
       return array([bulk('pong'), bulk(args[1] ?? '')]);
     return args.length === 2 ? bulk(args[1]!) : simple('PONG');
   },
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
 const echo = {
   name: 'echo',
@@ -160,9 +160,9 @@ const echo = {
   group: 'connection',
   complexity: 'O(1)',
   arity: 2,
-  ...traits('connection', FAST),
+  ...flagsAndCategories('connection', FAST),
   local: (_session, args) => bulk(args[1]!),
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
 const quit = {
   name: 'quit',
@@ -171,14 +171,14 @@ const quit = {
   group: 'connection',
   complexity: 'O(1)',
   arity: -1,
-  ...traits('connection', UNAUTHENTICATED),
-  inTransaction: 'passes',
-  whileListening: true,
+  ...flagsAndCategories('connection', UNAUTHENTICATED),
+  transactionRole: 'passes',
+  allowedWhileSubscribed: true,
   local(session) {
     session.quit();
     return OK;
   },
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
 const reset = {
   name: 'reset',
@@ -187,14 +187,14 @@ const reset = {
   group: 'connection',
   complexity: 'O(1)',
   arity: 1,
-  ...traits('connection', UNAUTHENTICATED),
-  inTransaction: 'passes',
-  whileListening: true,
+  ...flagsAndCategories('connection', UNAUTHENTICATED),
+  transactionRole: 'passes',
+  allowedWhileSubscribed: true,
   local(session) {
     session.reset();
     session.node.clients.monitor(session, false);
     return simple('RESET');
   },
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
-export const connectionRows = [hello, auth, select, ping, echo, quit, reset] as const;
+export const connectionCommands = [hello, auth, select, ping, echo, quit, reset] as const;

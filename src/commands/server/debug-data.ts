@@ -2,16 +2,16 @@
 
 import { bulk, error, OK, type Reply, simple } from '../../resp/reply.js';
 import { HASH_SLOTS } from '../../slot/model/hash-slot.js';
-import { words } from '../../util/bytes.js';
+import { toArgs } from '../../util/bytes.js';
 import { pushAll } from '../../util/lists.js';
 import { parseInteger } from '../core/arguments.js';
 import { type Args, CommandError } from '../core/command-spec.js';
 import { NOT_AN_INTEGER } from '../core/errors.js';
 import type { DebugCommand, Session, TableView } from './session.js';
-import { Digest, numberOf } from './value-digest.js';
+import { DataDigest, encodeUint32 } from './value-digest.js';
 
 /** Requests under way at once. */
-const ASKED_TOGETHER = 100;
+const CONCURRENT_REQUESTS_MAX = 100;
 /** What a DUMP has beside the value: its type, its version and its checksum. */
 const DUMP_FRAME_BYTES = 11;
 
@@ -29,8 +29,8 @@ export const debugDataCommands: Readonly<Record<string, DebugCommand>> = {
     help: ['DIGEST-VALUE <key> [<key> ...]', "    Redis' hex signatures of the values of these keys."],
     run: async ({ node, table }, args) => ({
       kind: 'array',
-      items: await inTurns(args.slice(2), async (key) =>
-        bulk((await digestOfValue(table, key, new Digest(node.sha1))).hex),
+      items: await mapInBatches(args.slice(2), async (key) =>
+        bulk((await digestOfValue(table, key, new DataDigest(node.sha1))).hex),
       ),
     }),
   },
@@ -53,8 +53,8 @@ export const debugDataCommands: Readonly<Record<string, DebugCommand>> = {
 };
 
 async function describeValue({ table }: Session, args: Args): Promise<Reply> {
-  const encoding = await table.ask(words('object', 'encoding', args[2]!));
-  const dump = await table.ask(words('dump', args[2]!));
+  const encoding = await table.execute(toArgs('object', 'encoding', args[2]!));
+  const dump = await table.execute(toArgs('dump', args[2]!));
   if (encoding.kind === 'error') return encoding;
   if (encoding.kind !== 'bulk' || dump.kind !== 'bulk') return error('ERR no such key');
   const length = dump.bytes.length - DUMP_FRAME_BYTES;
@@ -64,23 +64,23 @@ async function describeValue({ table }: Session, args: Args): Promise<Reply> {
 }
 
 async function digestOfDatabase({ node, table }: Session): Promise<Reply> {
-  const whole = new Digest(node.sha1);
+  const databaseDigest = new DataDigest(node.sha1);
   let isEmpty = true;
   for await (const keys of table.keysIn(0, HASH_SLOTS - 1)) {
-    if (isEmpty && keys.length > 0) whole.chain([numberOf(table.id)]);
+    if (isEmpty && keys.length > 0) databaseDigest.chain([encodeUint32(table.id)]);
     isEmpty &&= keys.length === 0;
-    await inTurns(keys, async (key) => {
-      const digest = await digestOfValue(table, key, new Digest(node.sha1).chain([key]));
-      whole.add(digest.bytes);
+    await mapInBatches(keys, async (key) => {
+      const digest = await digestOfValue(table, key, new DataDigest(node.sha1).chain([key]));
+      databaseDigest.add(digest.bytes);
     });
   }
-  return simple(whole.hex);
+  return simple(databaseDigest.hex);
 }
 
 /** Nothing is added for a key that is gone. */
-async function digestOfValue(table: TableView, key: Buffer, digest: Digest): Promise<Digest> {
-  const dump = await table.ask(words('dump', key));
-  const ttl = await table.ask(words('pttl', key));
+async function digestOfValue(table: TableView, key: Buffer, digest: DataDigest): Promise<DataDigest> {
+  const dump = await table.execute(toArgs('dump', key));
+  const ttl = await table.execute(toArgs('pttl', key));
   if (dump.kind === 'error') throw new CommandError(dump.text);
   return dump.kind === 'bulk'
     ? digest.addValue(dump.bytes, ttl.kind === 'integer' && ttl.value >= 0)
@@ -88,18 +88,19 @@ async function digestOfValue(table: TableView, key: Buffer, digest: Digest): Pro
 }
 
 async function populate({ table }: Session, args: Args): Promise<Reply> {
-  const [count, size] = [args[2]!, args[4]].map((word) =>
-    word === undefined ? 0 : Number(parseInteger(word)),
-  );
+  const [count, size] = [args[2]!, args[4]].map((arg) => (arg === undefined ? 0 : Number(parseInteger(arg))));
   if (!(count! >= 0 && size! >= 0) || args.length > 5) throw new CommandError(NOT_AN_INTEGER);
   const prefix = args[3] ?? Buffer.from('key');
-  for (let from = 0; from < count!; from += ASKED_TOGETHER) {
-    const numbers = Array.from({ length: Math.min(ASKED_TOGETHER, count! - from) }, (_, at) => from + at);
-    await inTurns(numbers, async (number) => {
+  for (let from = 0; from < count!; from += CONCURRENT_REQUESTS_MAX) {
+    const numbers = Array.from(
+      { length: Math.min(CONCURRENT_REQUESTS_MAX, count! - from) },
+      (_, at) => from + at,
+    );
+    await mapInBatches(numbers, async (number) => {
       const value = Buffer.from(`value:${number}`);
       const sized = size === 0 ? value : Buffer.concat([value], size);
-      const reply = await table.ask(
-        words('set', Buffer.concat([prefix, Buffer.from(`:${number}`)]), sized, 'nx'),
+      const reply = await table.execute(
+        toArgs('set', Buffer.concat([prefix, Buffer.from(`:${number}`)]), sized, 'nx'),
       );
       if (reply.kind === 'error') throw new CommandError(reply.text);
     });
@@ -108,12 +109,12 @@ async function populate({ table }: Session, args: Args): Promise<Reply> {
 }
 
 /** So many at a time; in their order. */
-async function inTurns<Item, Result>(
+async function mapInBatches<Item, Result>(
   items: readonly Item[],
   work: (item: Item) => Promise<Result>,
 ): Promise<Result[]> {
   const results: Result[] = [];
-  for (let from = 0; from < items.length; from += ASKED_TOGETHER)
-    pushAll(results, await Promise.all(items.slice(from, from + ASKED_TOGETHER).map(work)));
+  for (let from = 0; from < items.length; from += CONCURRENT_REQUESTS_MAX)
+    pushAll(results, await Promise.all(items.slice(from, from + CONCURRENT_REQUESTS_MAX).map(work)));
   return results;
 }

@@ -7,8 +7,8 @@
  */
 import { array, bulk, error, integer, map, NULL, OK, type Reply } from '../../resp/reply.js';
 import { parseInteger } from '../core/arguments.js';
-import { CONNECTION_FLAGS, traits } from '../core/command-flags.js';
-import { type Args, CommandError, type LocalRow } from '../core/command-spec.js';
+import { CONNECTION_FLAGS, flagsAndCategories } from '../core/command-flags.js';
+import { type Args, CommandError, type LocalCommand } from '../core/command-spec.js';
 import { NOT_A_FLOAT, wrongSubcommandUse } from '../core/errors.js';
 import { helpReply } from '../core/text-replies.js';
 import { globMatches } from '../util/glob.js';
@@ -23,21 +23,21 @@ const NOT_ALLOWED =
   'ERR DEBUG command not allowed. If the enable-debug-command option is set to "local", you can run it from a local ' +
   'connection, otherwise you need to set this option in the configuration file, and then restart the server.';
 
-export const debugRow = {
+export const debugCommandSpec = {
   name: 'debug',
   summary: 'A container for debugging commands.',
   since: '1.0.0',
   group: 'server',
   complexity: 'Depends on subcommand.',
   arity: -2,
-  ...traits([], ['admin', ...CONNECTION_FLAGS]),
+  ...flagsAndCategories([], ['admin', ...CONNECTION_FLAGS]),
   local: runDebug,
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
 function runDebug(session: Session, args: Args): Reply | Promise<Reply> {
   const { debugCommand } = session.node;
-  const mayAsk = debugCommand === 'yes' || (debugCommand === 'local' && session.fromLoopback);
-  if (!mayAsk) return error(NOT_ALLOWED);
+  const isAllowed = debugCommand === 'yes' || (debugCommand === 'local' && session.fromLoopback);
+  if (!isAllowed) return error(NOT_ALLOWED);
   const name = args[1]!.toString('latin1').toLowerCase();
   if (name === 'help' && args.length === 2)
     return helpReply(
@@ -45,10 +45,10 @@ function runDebug(session: Session, args: Args): Reply | Promise<Reply> {
       Object.values(COMMANDS).flatMap(({ help }) => help),
     );
   const command = Object.hasOwn(COMMANDS, name) ? COMMANDS[name]! : undefined;
-  const fits =
+  const hasValidArity =
     command !== undefined &&
     (command.arity < 0 ? args.length >= -command.arity : args.length === command.arity);
-  return fits ? command.run(session, args) : error(wrongSubcommandUse('debug', args[1]!));
+  return hasValidArity ? command.run(session, args) : error(wrongSubcommandUse('debug', args[1]!));
 }
 
 const COMMANDS: Readonly<Record<string, DebugCommand>> = {
@@ -72,7 +72,7 @@ const COMMANDS: Readonly<Record<string, DebugCommand>> = {
       'PROTOCOL <type>',
       '    Answer an example of a type: string, integer, double, null, array, set, map, verbatim, true, false.',
     ],
-    run: (_session, args) => exampleOf(args[2]!.toString('latin1').toLowerCase()),
+    run: (_session, args) => exampleReply(args[2]!.toString('latin1').toLowerCase()),
   },
   reload: {
     arity: -2,
@@ -92,7 +92,7 @@ const COMMANDS: Readonly<Record<string, DebugCommand>> = {
       '    asks for them.',
     ],
     run({ node }, args) {
-      node.debug.expireActively(parseInteger(args[2]!) !== 0);
+      node.debug.setActiveExpiry(parseInteger(args[2]!) !== 0);
       return OK;
     },
   },
@@ -100,7 +100,7 @@ const COMMANDS: Readonly<Record<string, DebugCommand>> = {
     arity: 3,
     help: ['SLEEP <seconds>', '    Stop the server for <seconds>. Decimals allowed.'],
     run({ node }, args) {
-      node.block(sleepSeconds(args[2]!) * 1000);
+      node.block(parseSleepSeconds(args[2]!) * 1000);
       return OK;
     },
   },
@@ -121,7 +121,7 @@ async function reload({ node: { debug } }: Session, args: Args): Promise<Reply> 
 }
 
 /** Redis takes anything here, and takes words for 0; a test that misspells its pause had better hear of it. */
-function sleepSeconds(bytes: Buffer): number {
+function parseSleepSeconds(bytes: Buffer): number {
   const text = bytes.toString('latin1');
   const seconds = /^\d+(\.\d+)?$/.test(text) ? Number(text) : Number.NaN;
   if (Number.isNaN(seconds)) throw new CommandError(NOT_A_FLOAT);
@@ -129,7 +129,7 @@ function sleepSeconds(bytes: Buffer): number {
 }
 
 /** Redis' own, but for the types that no command here answers with. */
-function exampleOf(type: string): Reply {
+function exampleReply(type: string): Reply {
   const numbers = [0, 1, 2].map(integer);
   switch (type) {
     case 'string':

@@ -5,25 +5,25 @@
  * (rows don't describe their syntax).
  */
 import { array, bulk, integer, map, NULL, type Reply, simple } from '../../resp/reply.js';
-import { isWord } from '../core/arguments.js';
-import { traits } from '../core/command-flags.js';
-import type { Catalogue } from '../core/command-registry.js';
+import { isKeyword } from '../core/arguments.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import type { CommandRegistry } from '../core/command-registry.js';
 import {
   type Args,
+  type CommandBase,
   CommandError,
-  type CommandRow,
-  type LocalRow,
-  type RowBase,
+  type CommandSpec,
+  type LocalCommand,
 } from '../core/command-spec.js';
 import { syntaxError } from '../core/errors.js';
-import { type KeyPlace, type KeySpec, placesBySpecs } from '../core/key-specs.js';
+import { type KeyPosition, type KeySpec, positionsFromSpecs } from '../core/key-specs.js';
 import { helpReply } from '../core/text-replies.js';
 import { globMatches } from '../util/glob.js';
 
-const SHARED = { group: 'server', ...traits('connection', ['loading', 'stale']) } as const;
+const SHARED = { group: 'server', ...flagsAndCategories('connection', ['loading', 'stale']) } as const;
 const PER_COMMAND = 'O(N) where N is the number of commands to look up';
 
-export function commandRow(catalogue: () => Catalogue): LocalRow {
+export function introspectionCommand(registry: () => CommandRegistry): LocalCommand {
   return {
     name: 'command',
     summary: 'Returns detailed information about all commands.',
@@ -32,19 +32,19 @@ export function commandRow(catalogue: () => Catalogue): LocalRow {
     arity: -1,
     ...SHARED,
     subcommands: [
-      countRow(catalogue),
-      docsRow(catalogue),
-      getkeysRow(catalogue),
-      getkeysandflagsRow(catalogue),
-      helpRow,
-      infoRow(catalogue),
-      listRow(catalogue),
+      countCommand(registry),
+      docsCommand(registry),
+      getkeysCommand(registry),
+      getkeysandflagsCommand(registry),
+      helpCommand,
+      infoCommand(registry),
+      listCommand(registry),
     ],
-    local: () => array(catalogue().rows.map(infoReply)),
+    local: () => array(registry().specs.map(infoReply)),
   };
 }
 
-function countRow(catalogue: () => Catalogue): LocalRow {
+function countCommand(registry: () => CommandRegistry): LocalCommand {
   return {
     name: 'command|count',
     summary: 'Returns a count of commands.',
@@ -52,11 +52,11 @@ function countRow(catalogue: () => Catalogue): LocalRow {
     complexity: 'O(1)',
     arity: 2,
     ...SHARED,
-    local: () => integer(catalogue().rows.length),
+    local: () => integer(registry().specs.length),
   };
 }
 
-function infoRow(catalogue: () => Catalogue): LocalRow {
+function infoCommand(registry: () => CommandRegistry): LocalCommand {
   return {
     name: 'command|info',
     summary: 'Returns information about one, multiple or all commands.',
@@ -65,55 +65,55 @@ function infoRow(catalogue: () => Catalogue): LocalRow {
     arity: -2,
     ...SHARED,
     local(_session, args) {
-      if (args.length === 2) return array(catalogue().rows.map(infoReply));
-      return array(args.slice(2).map((name) => infoReply(catalogue().named(name.toString()))));
+      if (args.length === 2) return array(registry().specs.map(infoReply));
+      return array(args.slice(2).map((name) => infoReply(registry().findByName(name.toString()))));
     },
   };
 }
 
 const EMPTY_SET: Reply = { kind: 'set', items: [] };
 
-function infoReply(row: CommandRow | undefined): Reply {
-  if (row === undefined) return NULL;
-  const { first, last, step } = row.keys?.range ?? { first: 0, last: 0, step: 0 };
+function infoReply(spec: CommandSpec | undefined): Reply {
+  if (spec === undefined) return NULL;
+  const { first, last, step } = spec.keys?.range ?? { first: 0, last: 0, step: 0 };
   return array([
-    bulk(row.name),
-    integer(row.arity),
-    simpleSet(row.keys?.movable === true ? [...row.flags, 'movablekeys'] : row.flags),
+    bulk(spec.name),
+    integer(spec.arity),
+    simpleSet(spec.keys?.movable === true ? [...spec.flags, 'movablekeys'] : spec.flags),
     integer(first),
     integer(last),
     integer(step),
-    simpleSet(row.categories.map((category) => `@${category}`)),
-    { kind: 'set', items: tips(row).map((tip) => bulk(tip)) },
-    { kind: 'set', items: keySpecs(row) },
+    simpleSet(spec.categories.map((category) => `@${category}`)),
+    { kind: 'set', items: tips(spec).map((tip) => bulk(tip)) },
+    { kind: 'set', items: keySpecs(spec) },
     // Redis' own way: a set where there are none.
-    row.subcommands === undefined ? EMPTY_SET : array(row.subcommands.map(infoReply)),
+    spec.subcommands === undefined ? EMPTY_SET : array(spec.subcommands.map(infoReply)),
   ]);
 }
 
-function simpleSet(words: readonly string[]): Reply {
-  return { kind: 'set', items: words.map(simple) };
+function simpleSet(names: readonly string[]): Reply {
+  return { kind: 'set', items: names.map(simple) };
 }
 
 /** `concat` is Redis' unspoken default. */
-function tips({ policy }: RowBase): string[] {
+function tips({ policy }: CommandBase): string[] {
   if (policy === undefined) return [];
   const response = policy.response === 'concat' ? [] : [`response_policy:${policy.response}`];
   return [`request_policy:${policy.request}`, ...response];
 }
 
-function keySpecs({ keys }: CommandRow): Reply[] {
+function keySpecs({ keys }: CommandSpec): Reply[] {
   return (keys?.specs ?? []).map(({ flags, begin, find }) =>
     map([
       [bulk('flags'), simpleSet(flags)],
-      [bulk('begin_search'), typed(begin)],
-      [bulk('find_keys'), typed(find)],
+      [bulk('begin_search'), keySpecPartReply(begin)],
+      [bulk('find_keys'), keySpecPartReply(find)],
     ]),
   );
 }
 
 /** What there is to say beside the type stands in a map of its own. */
-function typed({ type, ...fields }: KeySpec['begin'] | KeySpec['find']): Reply {
+function keySpecPartReply({ type, ...fields }: KeySpec['begin'] | KeySpec['find']): Reply {
   const entries = Object.entries(fields).map(([name, value]) => {
     return [bulk(name), typeof value === 'number' ? integer(value) : bulk(String(value))] as const;
   });
@@ -123,7 +123,7 @@ function typed({ type, ...fields }: KeySpec['begin'] | KeySpec['find']): Reply {
   ]);
 }
 
-function docsRow(catalogue: () => Catalogue): LocalRow {
+function docsCommand(registry: () => CommandRegistry): LocalCommand {
   return {
     name: 'command|docs',
     summary: 'Returns documentary information about one, multiple or all commands.',
@@ -132,29 +132,29 @@ function docsRow(catalogue: () => Catalogue): LocalRow {
     arity: -2,
     ...SHARED,
     local(_session, args) {
-      const named = args.slice(2).map((name) => catalogue().named(name.toString()));
-      const rows = args.length === 2 ? catalogue().rows : named.filter((row) => row !== undefined);
-      return docsReply(rows);
+      const named = args.slice(2).map((name) => registry().findByName(name.toString()));
+      const specs = args.length === 2 ? registry().specs : named.filter((spec) => spec !== undefined);
+      return docsReply(specs);
     },
   };
 }
 
-function docsReply(rows: readonly CommandRow[]): Reply {
-  return map(rows.map((row) => [bulk(row.name), docReply(row)] as const));
+function docsReply(specs: readonly CommandSpec[]): Reply {
+  return map(specs.map((spec) => [bulk(spec.name), docReply(spec)] as const));
 }
 
-function docReply(row: CommandRow): Reply {
+function docReply(spec: CommandSpec): Reply {
   const fields: (readonly [Reply, Reply])[] = [
-    [bulk('summary'), bulk(row.summary)],
-    [bulk('since'), bulk(row.since)],
-    [bulk('group'), bulk(row.group)],
-    [bulk('complexity'), bulk(row.complexity)],
+    [bulk('summary'), bulk(spec.summary)],
+    [bulk('since'), bulk(spec.since)],
+    [bulk('group'), bulk(spec.group)],
+    [bulk('complexity'), bulk(spec.complexity)],
   ];
-  if (row.subcommands !== undefined) fields.push([bulk('subcommands'), docsReply(row.subcommands)]);
+  if (spec.subcommands !== undefined) fields.push([bulk('subcommands'), docsReply(spec.subcommands)]);
   return map(fields);
 }
 
-function listRow(catalogue: () => Catalogue): LocalRow {
+function listCommand(registry: () => CommandRegistry): LocalCommand {
   return {
     name: 'command|list',
     summary: 'Returns a list of command names.',
@@ -163,25 +163,25 @@ function listRow(catalogue: () => Catalogue): LocalRow {
     arity: -2,
     ...SHARED,
     local(_session, args) {
-      const chosen = listFilter(args);
-      const rows = catalogue().rows.flatMap((row) => [row, ...(row.subcommands ?? [])]);
-      return array(rows.filter(chosen).map((row) => bulk(row.name)));
+      const matches = parseListFilter(args);
+      const specs = registry().specs.flatMap((spec) => [spec, ...(spec.subcommands ?? [])]);
+      return array(specs.filter(matches).map((spec) => bulk(spec.name)));
     },
   };
 }
 
 /** FILTERBY MODULE finds nothing: there are no modules. */
-function listFilter(args: Args): (row: CommandRow) => boolean {
+function parseListFilter(args: Args): (spec: CommandSpec) => boolean {
   if (args.length === 2) return () => true;
-  if (args.length !== 5 || !isWord(args[2]!, 'filterby')) throw syntaxError();
+  if (args.length !== 5 || !isKeyword(args[2]!, 'filterby')) throw syntaxError();
   const value = args[4]!;
-  if (isWord(args[3]!, 'module')) return () => false;
-  if (isWord(args[3]!, 'aclcat')) return (row) => row.categories.some((name) => isWord(value, name));
-  if (!isWord(args[3]!, 'pattern')) throw syntaxError();
-  return (row) => globMatches(value, Buffer.from(row.name), { ignoreCase: true });
+  if (isKeyword(args[3]!, 'module')) return () => false;
+  if (isKeyword(args[3]!, 'aclcat')) return (spec) => spec.categories.some((name) => isKeyword(value, name));
+  if (!isKeyword(args[3]!, 'pattern')) throw syntaxError();
+  return (spec) => globMatches(value, Buffer.from(spec.name), { ignoreCase: true });
 }
 
-function getkeysRow(catalogue: () => Catalogue): LocalRow {
+function getkeysCommand(registry: () => CommandRegistry): LocalCommand {
   return {
     name: 'command|getkeys',
     summary: 'Extracts the key names from an arbitrary command.',
@@ -191,12 +191,12 @@ function getkeysRow(catalogue: () => Catalogue): LocalRow {
     ...SHARED,
     local(_session, args) {
       const argv = args.slice(2);
-      return array(placesIn(catalogue(), argv).map(({ at }) => bulk(argv[at]!)));
+      return array(findKeyPositions(registry(), argv).map(({ at }) => bulk(argv[at]!)));
     },
   };
 }
 
-function getkeysandflagsRow(catalogue: () => Catalogue): LocalRow {
+function getkeysandflagsCommand(registry: () => CommandRegistry): LocalCommand {
   return {
     name: 'command|getkeysandflags',
     summary: 'Extracts the key names and access flags for an arbitrary command.',
@@ -207,29 +207,29 @@ function getkeysandflagsRow(catalogue: () => Catalogue): LocalRow {
     local(_session, args) {
       const argv = args.slice(2);
       return array(
-        placesIn(catalogue(), argv).map(({ at, flags }) => array([bulk(argv[at]!), simpleSet(flags)])),
+        findKeyPositions(registry(), argv).map(({ at, flags }) => array([bulk(argv[at]!), simpleSet(flags)])),
       );
     },
   };
 }
 
-function placesIn(catalogue: Catalogue, argv: Args): readonly KeyPlace[] {
-  const row = catalogue.find(argv);
-  if (row === undefined) throw new CommandError('ERR Invalid command specified');
-  if (row.keys === undefined) throw new CommandError('ERR The command has no key arguments');
-  if (row.arity >= 0 ? argv.length !== row.arity : argv.length < -row.arity) {
+function findKeyPositions(registry: CommandRegistry, argv: Args): readonly KeyPosition[] {
+  const spec = registry.find(argv);
+  if (spec === undefined) throw new CommandError('ERR Invalid command specified');
+  if (spec.keys === undefined) throw new CommandError('ERR The command has no key arguments');
+  if (spec.arity >= 0 ? argv.length !== spec.arity : argv.length < -spec.arity) {
     throw new CommandError('ERR Invalid number of arguments specified for command');
   }
   // An invalid count of keys invalidates the whole call, even if it has other keys.
-  const isMiscounted = row.keys.specs.some(
-    (spec) => spec.find.type === 'keynum' && placesBySpecs([spec], argv).length === 0,
+  const hasInvalidKeyCount = spec.keys.specs.some(
+    (keySpec) => keySpec.find.type === 'keynum' && positionsFromSpecs([keySpec], argv).length === 0,
   );
-  const places = isMiscounted ? [] : row.keys.places(argv);
-  if (places.length > 0 || row.flags.includes('no_mandatory_keys')) return places;
+  const positions = hasInvalidKeyCount ? [] : spec.keys.positions(argv);
+  if (positions.length > 0 || spec.flags.includes('no_mandatory_keys')) return positions;
   throw new CommandError('ERR Invalid arguments specified for command');
 }
 
-const helpRow: LocalRow = {
+const helpCommand: LocalCommand = {
   name: 'command|help',
   summary: 'Returns helpful text about the different subcommands.',
   since: '5.0.0',

@@ -4,16 +4,16 @@
  * Spikes are those beyond `latency-monitor-threshold`, in classes: `command`, and `fast-command` for those that Redis calls fast.
  */
 import { array, bulk, error, integer, map, type Reply } from '../../resp/reply.js';
-import { CONNECTION_FLAGS, traits } from '../core/command-flags.js';
-import { type Args, CommandError, type LocalRow } from '../core/command-spec.js';
+import { CONNECTION_FLAGS, flagsAndCategories } from '../core/command-flags.js';
+import { type Args, CommandError, type LocalCommand } from '../core/command-spec.js';
 import { wrongSubcommandUse } from '../core/errors.js';
-import { forOperators } from '../core/operator-only.js';
+import { operatorOnly } from '../core/operator-only.js';
 import { helpReply, textReply } from '../core/text-replies.js';
 import { latencyGraph } from './latency-graph.js';
-import type { Spike, SpikeSeries } from './node-admin.js';
+import type { LatencySpike, SpikeSeries } from './node-admin.js';
 import type { Session } from './session.js';
 
-const ADMIN = { group: 'server', ...traits([], ['admin', ...CONNECTION_FLAGS]) } as const;
+const ADMIN = { group: 'server', ...flagsAndCategories([], ['admin', ...CONNECTION_FLAGS]) } as const;
 
 const latest = {
   name: 'latency|latest',
@@ -22,15 +22,15 @@ const latest = {
   complexity: 'O(1)',
   arity: 2,
   ...ADMIN,
-  local: forOperators((session) =>
+  local: operatorOnly((session) =>
     array(
-      session.node.spikes.series().map(({ event, mostMs, spikes }) => {
+      session.node.spikes.series().map(({ event, maxMs, spikes }) => {
         const { atSeconds, ms } = spikes.at(-1)!;
-        return array([bulk(event), integer(atSeconds), integer(ms), integer(mostMs)]);
+        return array([bulk(event), integer(atSeconds), integer(ms), integer(maxMs)]);
       }),
     ),
   ),
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
 const history = {
   name: 'latency|history',
@@ -39,11 +39,11 @@ const history = {
   complexity: 'O(1)',
   arity: 3,
   ...ADMIN,
-  local: forOperators((session, args) => {
-    const spikes = seriesOf(session, args[2]!)?.spikes ?? [];
+  local: operatorOnly((session, args) => {
+    const spikes = findSeries(session, args[2]!)?.spikes ?? [];
     return array(spikes.map(({ atSeconds, ms }) => array([integer(atSeconds), integer(ms)])));
   }),
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
 const reset = {
   name: 'latency|reset',
@@ -52,11 +52,11 @@ const reset = {
   complexity: 'O(1)',
   arity: -2,
   ...ADMIN,
-  local: forOperators((session, args) => {
+  local: operatorOnly((session, args) => {
     const events = args.slice(2).map(String);
     return integer(session.node.spikes.reset(events.length === 0 ? undefined : events));
   }),
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
 const graph = {
   name: 'latency|graph',
@@ -65,16 +65,16 @@ const graph = {
   complexity: 'O(1)',
   arity: 3,
   ...ADMIN,
-  local: forOperators((session, args) => {
-    const series = seriesOf(session, args[2]!);
+  local: operatorOnly((session, args) => {
+    const series = findSeries(session, args[2]!);
     if (series === undefined) {
       throw new CommandError(`ERR No samples available for event '${args[2]!.toString('latin1')}'`);
     }
     return textReply(latencyGraph(series, Math.floor(session.node.wallMs() / 1000)));
   }),
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
-function seriesOf(session: Session, event: Buffer): SpikeSeries | undefined {
+function findSeries(session: Session, event: Buffer): SpikeSeries | undefined {
   const name = event.toString();
   return session.node.spikes.series().find((series) => series.event === name);
 }
@@ -86,19 +86,19 @@ const doctor = {
   complexity: 'O(1)',
   arity: 2,
   ...ADMIN,
-  local: forOperators((session) => textReply(report(session))),
-} as const satisfies LocalRow;
+  local: operatorOnly((session) => textReply(doctorReport(session))),
+} as const satisfies LocalCommand;
 
-function report({ node }: Session): string {
+function doctorReport({ node }: Session): string {
   const { thresholdMs } = node.spikes;
   const series = node.spikes.series();
   if (thresholdMs === 0 && series.length === 0) {
     return 'Nothing is watched. CONFIG SET latency-monitor-threshold <milliseconds> begins it on this node.\n';
   }
   if (series.length === 0) return `No command took ${thresholdMs} ms or more on this node.\n`;
-  const lines = series.map(({ event, mostMs, spikes }) => {
+  const lines = series.map(({ event, maxMs, spikes }) => {
     const meanMs = Math.round(spikes.reduce((sum, { ms }) => sum + ms, 0) / spikes.length);
-    return `${event}: ${spikes.length} seconds with spikes, ${meanMs} ms on average, ${mostMs} ms at most, ${frequency(spikes)}.`;
+    return `${event}: ${spikes.length} seconds with spikes, ${meanMs} ms on average, ${maxMs} ms at most, ${frequency(spikes)}.`;
   });
   return `${[
     ...lines,
@@ -108,7 +108,7 @@ function report({ node }: Session): string {
   ].join('\n')}\n`;
 }
 
-function frequency(spikes: readonly Spike[]): string {
+function frequency(spikes: readonly LatencySpike[]): string {
   if (spikes.length === 1) return 'once';
   const seconds = spikes.at(-1)!.atSeconds - spikes[0]!.atSeconds;
   return `every ${Math.round(seconds / (spikes.length - 1))} s`;
@@ -121,23 +121,25 @@ const histogram = {
   complexity: 'O(N) where N is the number of commands with latency information being retrieved.',
   arity: -2,
   ...ADMIN,
-  local: forOperators((session, args) => {
+  local: operatorOnly((session, args) => {
     const commands = args.slice(2).map((name) => name.toString().toLowerCase());
     const times = session.node.callTimes(commands.length === 0 ? undefined : commands);
     return map(
-      times.map(({ command, calls, below }) => {
-        const steps = map(below.map(([micros, count]) => [integer(micros), integer(count)] as const));
+      times.map(({ command, calls, cumulativeCalls }) => {
+        const buckets = map(
+          cumulativeCalls.map(([micros, count]) => [integer(micros), integer(count)] as const),
+        );
         return [
           bulk(command),
           map([
             [bulk('calls'), integer(calls)],
-            [bulk('histogram_usec'), steps],
+            [bulk('histogram_usec'), buckets],
           ]),
         ] as const;
       }),
     );
   }),
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
 const help = {
   name: 'latency|help',
@@ -146,7 +148,7 @@ const help = {
   group: 'server',
   complexity: 'O(1)',
   arity: 2,
-  ...traits([], ['loading', 'stale']),
+  ...flagsAndCategories([], ['loading', 'stale']),
   local: () =>
     helpReply('latency', [
       'DOCTOR',
@@ -162,16 +164,16 @@ const help = {
       'RESET [<event> ...]',
       '    Forget the spikes of these events, or of all.',
     ]),
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
-export const latencyRow: LocalRow = {
+export const latencyCommand: LocalCommand = {
   name: 'latency',
   summary: 'A container for latency diagnostics commands.',
   since: '2.8.13',
   group: 'server',
   complexity: 'Depends on subcommand.',
   arity: -2,
-  ...traits([], []),
+  ...flagsAndCategories([], []),
   subcommands: [doctor, graph, help, histogram, history, latest, reset],
   local: (_session, args: Args): Reply => error(wrongSubcommandUse('latency', args[1]!)),
 };

@@ -1,18 +1,18 @@
 /** Runs a row that the client's own node answers; the user's mistake becomes a reply, thrown or rejected alike. */
 import { error, type Reply } from '../../resp/reply.js';
-import { type Args, CommandError, type LocalRow } from '../core/command-spec.js';
+import { type Args, CommandError, type LocalCommand } from '../core/command-spec.js';
 import type { Session } from './session.js';
 
-export function runLocal(row: LocalRow, session: Session, args: Args): Reply | Promise<Reply> {
+export function runLocal(spec: LocalCommand, session: Session, args: Args): Reply | Promise<Reply> {
   try {
-    const reply = row.local(session, args);
-    return reply instanceof Promise ? reply.catch(mistake) : reply;
+    const reply = spec.local(session, args);
+    return reply instanceof Promise ? reply.catch(toErrorReply) : reply;
   } catch (thrown) {
-    return mistake(thrown);
+    return toErrorReply(thrown);
   }
 }
 
-function mistake(thrown: unknown): Reply {
+function toErrorReply(thrown: unknown): Reply {
   if (thrown instanceof CommandError) return error(thrown.message);
   throw thrown;
 }

@@ -3,8 +3,8 @@
  * these as built in. No other module can be loaded. Clients see no replicas.
  */
 import { array, bulk, error, integer, map, type Reply } from '../../resp/reply.js';
-import { traits } from '../core/command-flags.js';
-import type { LocalRow } from '../core/command-spec.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import type { LocalCommand } from '../core/command-spec.js';
 import { wrongSubcommandUse } from '../core/errors.js';
 import { helpReply } from '../core/text-replies.js';
 
@@ -33,7 +33,7 @@ export function moduleList(): Reply {
   );
 }
 
-const ADMIN = { group: 'server', ...traits([], ['admin', 'noscript']) } as const;
+const ADMIN = { group: 'server', ...flagsAndCategories([], ['admin', 'noscript']) } as const;
 
 const list = {
   name: 'module|list',
@@ -43,7 +43,7 @@ const list = {
   arity: 2,
   ...ADMIN,
   local: moduleList,
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
 const load = {
   name: 'module|load',
@@ -52,12 +52,12 @@ const load = {
   complexity: 'O(1)',
   arity: -3,
   group: 'server',
-  ...traits([], ['admin', 'noscript', 'no_async_loading']),
+  ...flagsAndCategories([], ['admin', 'noscript', 'no_async_loading']),
   local: () => NOT_ALLOWED,
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
-const loadex = { ...load, name: 'module|loadex', since: '7.0.0' } as const satisfies LocalRow;
-const unload = { ...load, name: 'module|unload', arity: 3 } as const satisfies LocalRow;
+const loadex = { ...load, name: 'module|loadex', since: '7.0.0' } as const satisfies LocalCommand;
+const unload = { ...load, name: 'module|unload', arity: 3 } as const satisfies LocalCommand;
 
 const help = {
   name: 'module|help',
@@ -66,18 +66,18 @@ const help = {
   group: 'server',
   complexity: 'O(1)',
   arity: 2,
-  ...traits([], ['loading', 'stale']),
+  ...flagsAndCategories([], ['loading', 'stale']),
   local: () => helpReply('module', ['LIST', '    Return the modules whose commands are built in.']),
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
-const moduleRow: LocalRow = {
+const moduleCommand: LocalCommand = {
   name: 'module',
   summary: 'A container for module commands.',
   since: '4.0.0',
   group: 'server',
   complexity: 'Depends on subcommand.',
   arity: -2,
-  ...traits([], []),
+  ...flagsAndCategories([], []),
   subcommands: [help, list, load, loadex, unload],
   local: (_session, args) => error(wrongSubcommandUse('module', args[1]!)),
 };
@@ -89,8 +89,8 @@ const role = {
   group: 'server',
   complexity: 'O(1)',
   arity: 1,
-  ...traits(['admin', 'dangerous'], ['noscript', 'loading', 'stale', 'fast']),
+  ...flagsAndCategories(['admin', 'dangerous'], ['noscript', 'loading', 'stale', 'fast']),
   local: () => array([bulk(Buffer.from('master')), integer(0), array([])]),
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
-export const moduleRows = [moduleRow, role] as const;
+export const moduleCommands = [moduleCommand, role] as const;

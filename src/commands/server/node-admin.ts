@@ -14,7 +14,7 @@ export interface SlowCall {
   readonly atMs: number;
   readonly micros: number;
   /** Cut short, and without secrets. */
-  readonly words: Args;
+  readonly args: Args;
   readonly address: string;
   readonly clientName: string;
 }
@@ -27,7 +27,7 @@ export interface SlowCalls {
 }
 
 /** The longest of its kind in one second. */
-export interface Spike {
+export interface LatencySpike {
   readonly atSeconds: number;
   readonly ms: number;
 }
@@ -35,12 +35,12 @@ export interface Spike {
 export interface SpikeSeries {
   readonly event: string;
   /** The longest spike ever, though it may be forgotten. */
-  readonly mostMs: number;
+  readonly maxMs: number;
   /** The oldest first; at least one. */
-  readonly spikes: readonly Spike[];
+  readonly spikes: readonly LatencySpike[];
 }
 
-export interface Spikes {
+export interface LatencyMonitorView {
   /** Shorter ones are none; 0: nothing is watched. */
   readonly thresholdMs: number;
   series(): readonly SpikeSeries[];
@@ -53,7 +53,7 @@ export interface CallTimes {
   readonly command: string;
   readonly calls: number;
   /** How many calls took less than so many microseconds, where that is more than a line before. */
-  readonly below: readonly (readonly [micros: number, calls: number])[];
+  readonly cumulativeCalls: readonly (readonly [micros: number, calls: number])[];
 }
 
 /** A connection, to those who may see it. */
@@ -71,22 +71,22 @@ export interface ClientView {
 }
 
 /** The client that asks. */
-export interface Asker {
+export interface CallingClient {
   readonly id: number;
-  readonly current: Standing;
+  readonly context: ClientContextView;
 }
 
 /** A connection's user, and the table that it is in. */
-export interface Standing {
+export interface ClientContextView {
   /** `default`, or the owner of the table that it is in. */
   readonly user: string;
   /** May see and change what concerns all clients of the node: not the owner of a single table. */
   readonly isOperator: boolean;
   /** Could somebody show a password for this name? */
-  knowsUser(name: string): boolean;
+  userExists(name: string): boolean;
   readonly users: UsersView;
   /** The number under which INFO lists the table as a database; undefined if the connection should not select it by a number. */
-  listedNumber(table: TableInfo): number | undefined;
+  listedDatabaseNumber(table: TableInfo): number | undefined;
   /** May it let others into the table? */
   mayGrant(table: string): boolean;
   /** Checks a password; on success the connection may use the user's table and has it selected. */
@@ -97,12 +97,12 @@ export interface Standing {
 
 export interface ClientsView {
   /** An operator sees all of the node's, the owner of a table those of its own user. */
-  seenBy(asker: Asker): readonly ClientView[];
+  visibleTo(caller: CallingClient): readonly ClientView[];
   /** Requests that come from now on wait: all, or those that may write. */
-  pauseFor(ms: number, which: 'all' | 'write'): void;
+  pauseFor(ms: number, mode: 'all' | 'write'): void;
   unpause(): void;
   /** Shows the asker from now on what all clients of the node ask for, or no more. */
-  monitor(asker: Asker, isOn: boolean): void;
+  monitor(caller: CallingClient, isOn: boolean): void;
 }
 
 /** A refused login or command. What is repeated within a minute is one entry. */
@@ -131,7 +131,7 @@ export interface DeniedAccesses {
 export interface UsersView {
   readonly all: ReadonlyMap<string, UserInfo>;
   /** The default user has to show a password. */
-  readonly isDefaultGuarded: boolean;
+  readonly defaultUserHasPassword: boolean;
   /**
    * `edit` goes from what there is to what shall be, undefined where there is none; it runs again when somebody else was faster. Resolves
    * when this node goes by it.
@@ -149,7 +149,7 @@ export interface HashSlotCost {
 export interface HashSlotCosts {
   /** False: nothing is counted. */
   readonly isOn: boolean;
-  of(tableId: number, hashSlot: number): HashSlotCost;
+  get(tableId: number, hashSlot: number): HashSlotCost;
 }
 
 export interface HotKeysOptions {
@@ -179,7 +179,7 @@ export interface HotKeysReport {
   readonly cpu: { readonly userMs: number; readonly systemMs: number };
   /** Costs of all commands with keys, of those in the chosen slots, and of the sampled ones among these. */
   readonly all: CostSum;
-  readonly chosen: CostSum;
+  readonly selected: CostSum;
   readonly sampled: CostSum;
   /** The hottest first. */
   readonly byMicros: readonly (readonly [key: Buffer, micros: number])[];
@@ -195,7 +195,7 @@ export interface HotKeysView {
   reset(): void;
 }
 
-export interface NodeInside {
+export interface NodeAdmin {
   readonly slotCosts: HashSlotCosts;
   readonly hotKeys: HotKeysView;
   readonly deniedAccesses: DeniedAccesses;
@@ -203,7 +203,7 @@ export interface NodeInside {
   readonly sha1: (bytes: Buffer) => Buffer;
   readonly randomHex: (digits: number) => string;
   readonly slowCalls: SlowCalls;
-  readonly spikes: Spikes;
+  readonly spikes: LatencyMonitorView;
   readonly clients: ClientsView;
   /** Times of these commands, where a container's name stands for all its subcommands; undefined: of all that were called. */
   callTimes(commands: readonly string[] | undefined): readonly CallTimes[];

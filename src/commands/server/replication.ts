@@ -3,30 +3,30 @@
  * there is no one history of a table that they could follow.
  */
 import { error, OK } from '../../resp/reply.js';
-import { isWord } from '../core/arguments.js';
-import { traits } from '../core/command-flags.js';
-import type { LocalRow } from '../core/command-spec.js';
+import { isKeyword } from '../core/arguments.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import type { LocalCommand } from '../core/command-spec.js';
 import { SYNTAX_ERROR } from '../core/errors.js';
 
-const COPY = {
+const SYNC_SPEC = {
   group: 'server',
-  ...traits([], ['admin', 'noscript', 'no_async_loading', 'no_multi']),
+  ...flagsAndCategories([], ['admin', 'noscript', 'no_async_loading', 'no_multi']),
 } as const;
 
 const NO_REPLICAS = error(
   "ERR a Redis can't be a replica of Talus: redis-cli --rdb or talus export give it a copy",
 );
 
-const sync = {
+const syncCommand = {
   name: 'sync',
   summary: 'Sends the selected table as an RDB, then closes the connection.',
   since: '1.0.0',
   complexity: 'O(N) where N is the size of the table.',
   arity: 1,
-  ...COPY,
-  inTransaction: 'passes',
-  local: ({ copy }) => (copy.isReplica ? NO_REPLICAS : copy.send()),
-} as const satisfies LocalRow;
+  ...SYNC_SPEC,
+  transactionRole: 'passes',
+  local: ({ sync }) => (sync.isReplica ? NO_REPLICAS : sync.send()),
+} as const satisfies LocalCommand;
 
 const psync = {
   name: 'psync',
@@ -34,9 +34,9 @@ const psync = {
   since: '2.8.0',
   complexity: 'O(1)',
   arity: -3,
-  ...COPY,
+  ...SYNC_SPEC,
   local: () => NO_REPLICAS,
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
 const replconf = {
   name: 'replconf',
@@ -45,17 +45,17 @@ const replconf = {
   group: 'server',
   complexity: 'O(1)',
   arity: -1,
-  ...traits([], ['admin', 'noscript', 'loading', 'stale', 'allow_busy']),
-  local({ copy }, args) {
+  ...flagsAndCategories([], ['admin', 'noscript', 'loading', 'stale', 'allow_busy']),
+  local({ sync }, args) {
     if (args.length % 2 === 0) return error(SYNTAX_ERROR);
     for (let at = 1; at < args.length; at += 2) {
       const [name, value] = [args[at]!, args[at + 1]!];
       // Only who wants to be followed has a port.
-      if (isWord(name, 'listening-port')) copy.isReplica = true;
-      else if (isWord(name, 'rdb-filter-only')) copy.onlyFunctions = isWord(value, 'functions');
+      if (isKeyword(name, 'listening-port')) sync.isReplica = true;
+      else if (isKeyword(name, 'rdb-filter-only')) sync.onlyFunctions = isKeyword(value, 'functions');
     }
     return OK;
   },
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
-export const replicationRows = [sync, psync, replconf] as const;
+export const replicationCommands = [syncCommand, psync, replconf] as const;

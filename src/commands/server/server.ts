@@ -4,14 +4,14 @@
  * The figures come from the node; here is only Redis' layout and its way of choosing sections.
  */
 import { array, bulk, type Reply } from '../../resp/reply.js';
-import { traits } from '../core/command-flags.js';
-import type { Args, LocalRow } from '../core/command-spec.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import type { Args, LocalCommand } from '../core/command-spec.js';
 import { textReply } from '../core/text-replies.js';
 import type { Session } from './session.js';
 
-const EVERYTHING = ['all', 'everything'];
+const ALL_SECTIONS = ['all', 'everything'];
 /** Long, and shown only to who asks for them or for everything. */
-const NOT_DEFAULT = ['Commandstats', 'Latencystats'];
+const NON_DEFAULT_SECTIONS = ['Commandstats', 'Latencystats'];
 
 const info = {
   name: 'info',
@@ -20,18 +20,18 @@ const info = {
   group: 'server',
   complexity: 'O(1)',
   arity: -1,
-  ...traits('dangerous', ['loading', 'stale']),
+  ...flagsAndCategories('dangerous', ['loading', 'stale']),
   local: runInfo,
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
 /** Sections come in the node's order, however the user asked; unknown names add nothing. */
 async function runInfo(session: Session, args: Args): Promise<Reply> {
   const wanted = new Set(args.slice(1).map((name) => name.toString().toLowerCase()));
-  const whole = EVERYTHING.some((name) => wanted.has(name));
-  const usual = wanted.size === 0 || wanted.has('default');
-  const isShown = (title: string): boolean =>
-    whole || wanted.has(title.toLowerCase()) || (usual && !NOT_DEFAULT.includes(title));
-  const sections = (await session.node.info(session)).filter(([title]) => isShown(title));
+  const wantsAll = ALL_SECTIONS.some((name) => wanted.has(name));
+  const wantsDefault = wanted.size === 0 || wanted.has('default');
+  const isIncluded = (title: string): boolean =>
+    wantsAll || wanted.has(title.toLowerCase()) || (wantsDefault && !NON_DEFAULT_SECTIONS.includes(title));
+  const sections = (await session.node.info(session)).filter(([title]) => isIncluded(title));
   const texts = sections.map(([title, fields]) => {
     const lines = fields.map(([field, value]) => `${field}:${value}\r\n`);
     return `# ${title}\r\n${lines.join('')}`;
@@ -46,12 +46,12 @@ const time = {
   group: 'server',
   complexity: 'O(1)',
   arity: 1,
-  ...traits([], ['loading', 'stale', 'fast']),
+  ...flagsAndCategories([], ['loading', 'stale', 'fast']),
   local(session) {
     const microseconds = Math.floor(session.node.wallMs() * 1000);
     const seconds = Math.floor(microseconds / 1_000_000);
     return array([bulk(String(seconds)), bulk(String(microseconds - seconds * 1_000_000))]);
   },
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
-export const serverRows = [info, time] as const;
+export const serverCommands = [info, time] as const;

@@ -4,7 +4,7 @@
  */
 import type { Reply } from '../../resp/reply.js';
 import type { Args } from '../core/key-specs.js';
-import type { NodeInside, Standing } from './node-admin.js';
+import type { ClientContextView, NodeAdmin } from './node-admin.js';
 
 /** Namespaces of their own, each the same for all databases. */
 /** `prefix`: of keys whose changes are listened to. */
@@ -23,34 +23,37 @@ export interface TrackingOptions {
 
 export interface TrackingState extends TrackingOptions {
   /** CLIENT CACHING: the next request is the other way round. */
-  readonly isNextExcepted: boolean;
+  readonly overridesNextRequest: boolean;
   readonly isRedirectBroken: boolean;
 }
 
 export interface TrackingView {
   /** undefined: off. */
   readonly state: TrackingState | undefined;
-  turnOn(options: TrackingOptions): Reply | Promise<Reply>;
-  turnOff(): void;
-  exceptNext(): void;
+  enable(options: TrackingOptions): Reply | Promise<Reply>;
+  disable(): void;
+  overrideNextRequest(): void;
 }
 
-export interface ChannelsView {
+export interface PubSubView {
   readonly tracking: TrackingView;
   /** The connection listens to something. */
-  readonly isListening: boolean;
+  readonly isSubscribed: boolean;
   subscribe(kind: ChannelKind, names: readonly Buffer[]): Reply | Promise<Reply>;
   /** Without names: from all of the kind. */
   unsubscribe(kind: ChannelKind, names: readonly Buffer[]): Reply;
   publish(kind: ChannelKind, name: Buffer, payload: Buffer): Reply | Promise<Reply>;
   /** That any client of the cluster listens to. */
-  active(kind: ChannelKind): readonly Buffer[];
+  activeChannels(kind: ChannelKind): readonly Buffer[];
   /** How many clients of the cluster listen to each. */
-  count(kind: ChannelKind, names: readonly Buffer[]): readonly number[] | Promise<readonly number[]>;
+  subscriberCounts(
+    kind: ChannelKind,
+    names: readonly Buffer[],
+  ): readonly number[] | Promise<readonly number[]>;
 }
 
 /** SYNC. */
-export interface CopyView {
+export interface SyncView {
   /** It has said that it wants to follow. */
   isReplica: boolean;
   /** It wants no keys. */
@@ -69,14 +72,14 @@ export interface Session {
   /** On the plain port the cluster looks like one Redis, on the cluster port like a Redis Cluster. */
   readonly port: 'plain' | 'cluster';
   /** READONLY: reads are served by this node's own replica where it has one. */
-  readsHere: boolean;
+  allowFollowerRead: boolean;
   /** The connection answers what came before and closes. */
   quit(): void;
   /** Back to the state of a fresh connection (RESET). */
   reset(): void;
-  readonly current: Standing;
+  readonly context: ClientContextView;
   /** CLIENT REPLY. */
-  readonly replies: { turn(mode: 'on' | 'off' | 'skip'): void };
+  readonly replies: { setMode(mode: 'on' | 'off' | 'skip'): void };
   /** May this connection use the selected table now? */
   readonly authenticated: boolean;
   /** Does the client connect from this machine? */
@@ -88,11 +91,11 @@ export interface Session {
    * How many other replicas have the last write of this connection on disk, of each slot that it wrote to; the least. Resolves when
    * that is `needed` or more, when it can't become so, or after `timeoutMs`.
    */
-  replicasWith(needed: number, timeoutMs: number): Promise<number>;
+  waitForReplicas(needed: number, timeoutMs: number): Promise<number>;
   /** Its table answers writes before they are on synced disks. */
   readonly isAsync: boolean;
-  readonly channels: ChannelsView;
-  readonly copy: CopyView;
+  readonly pubsub: PubSubView;
+  readonly sync: SyncView;
   /** CLIENT UNBLOCK: whether that client was waiting, in a table that this one may use. */
   readonly blocked: { unblock(clientId: number, by: 'timeout' | 'error'): Promise<boolean> };
   /** What MULTI began. */
@@ -100,7 +103,7 @@ export interface Session {
   /** EXEC. */
   runTransaction(): Promise<Reply>;
   /** One line as CLIENT LIST and CLIENT INFO print it, without the line end. `asking`: the request that wants to know. */
-  describe(asking: Args): string;
+  describe(currentArgs: Args): string;
 }
 
 /** A subcommand of DEBUG. */
@@ -112,7 +115,7 @@ export interface DebugCommand {
   run(session: Session, args: Args): Reply | Promise<Reply>;
 }
 
-export interface NodeView extends NodeInside {
+export interface NodeView extends NodeAdmin {
   readonly nodeId: number;
   /** Forty hex digits, as Redis Cluster clients expect a node's name. */
   readonly clusterNodeName: string;
@@ -125,13 +128,13 @@ export interface NodeView extends NodeInside {
     log(message: string): void;
     /** Checkpoints what is new, and lets go of all that is in memory and on disk. */
     reload(): Promise<void>;
-    expireActively(isOn: boolean): void;
+    setActiveExpiry(isOn: boolean): void;
   };
   /** name, value, in the order of definition; secrets left out. */
   config(): readonly (readonly [string, string])[];
   /** INFO's sections in order: title, then `field:value` pairs; as seen by this client. */
   info(
-    client: Pick<Session, 'port' | 'current'>,
+    client: Pick<Session, 'port' | 'context'>,
   ): Promise<readonly (readonly [string, readonly (readonly [string, string])[]])[]>;
 }
 
@@ -149,7 +152,7 @@ export interface TableView {
   /** Keys of these hash slots, in pages, some of them empty. */
   keysIn(first: number, last: number): AsyncIterable<readonly Buffer[]>;
   /** A command on one key, as if the client had sent it. */
-  ask(argv: Args): Promise<Reply>;
+  execute(argv: Args): Promise<Reply>;
 }
 
 export interface ClusterNodeView {

@@ -4,7 +4,7 @@
  */
 import { array, bulk, integer, map, type Reply } from '../../resp/reply.js';
 import { HASH_SLOTS } from '../../slot/model/hash-slot.js';
-import { isWord, parseInteger } from '../core/arguments.js';
+import { isKeyword, parseInteger } from '../core/arguments.js';
 import { type Args, CommandError } from '../core/command-spec.js';
 import { syntaxError, wrongSubcommandUse } from '../core/errors.js';
 import type { HashSlotCost } from './node-admin.js';
@@ -24,18 +24,20 @@ interface Order {
 
 export async function slotStats(session: Session, args: Args): Promise<Reply> {
   const { node, table } = session;
-  const isRange = args.length === 5 && isWord(args[2]!, 'slotsrange');
-  if (!isRange && !(args.length >= 4 && isWord(args[2]!, 'orderby')))
+  const isRange = args.length === 5 && isKeyword(args[2]!, 'slotsrange');
+  if (!isRange && !(args.length >= 4 && isKeyword(args[2]!, 'orderby')))
     throw new CommandError(wrongSubcommandUse('cluster', args[1]!));
-  const [first, last] = isRange ? rangeOf(args) : [0, HASH_SLOTS - 1];
-  const order = isRange ? undefined : orderOf(args, node.slotCosts.isOn);
+  const [first, last] = isRange ? parseRange(args) : [0, HASH_SLOTS - 1];
+  const order = isRange ? undefined : parseOrder(args, node.slotCosts.isOn);
   const led = (await table.ranges()).filter(({ leaderNodeId }) => leaderNodeId === node.nodeId);
-  const own = led.flatMap((range) => numbers(Math.max(first, range.first), Math.min(last, range.last)));
-  const shown = order === undefined ? own : await inOrder(session, own, order);
-  const keys = await countKeys(table, shown);
+  const ledSlots = led.flatMap((range) =>
+    integerRange(Math.max(first, range.first), Math.min(last, range.last)),
+  );
+  const selected = order === undefined ? ledSlots : await sortSlots(session, ledSlots, order);
+  const keys = await countKeys(table, selected);
   return array(
-    shown.map((slot) => {
-      const cost = node.slotCosts.of(table.id, slot);
+    selected.map((slot) => {
+      const cost = node.slotCosts.get(table.id, slot);
       const costs = node.slotCosts.isOn ? Object.entries(METRICS) : [];
       const fields = costs.map(([name, field]) => [bulk(name), integer(cost[field])] as const);
       return array([integer(slot), map([[bulk('key-count'), integer(keys.get(slot)!)], ...fields])]);
@@ -43,7 +45,7 @@ export async function slotStats(session: Session, args: Args): Promise<Reply> {
   );
 }
 
-function rangeOf(args: Args): readonly [first: number, last: number] {
+function parseRange(args: Args): readonly [first: number, last: number] {
   const [first, last] = [slotArgument(args[3]!), slotArgument(args[4]!)];
   if (first <= last) return [first, last];
   throw new CommandError(`ERR Start slot number ${first} is greater than end slot number ${last}`);
@@ -55,23 +57,24 @@ function slotArgument(bytes: Buffer): number {
   return slot;
 }
 
-function orderOf(args: Args, areCosts: boolean): Order {
+function parseOrder(args: Args, areCostsEnabled: boolean): Order {
   const metric = args[3]!.toString('latin1').toLowerCase();
-  if (metric !== 'key-count' && !(areCosts && Object.hasOwn(METRICS, metric)))
+  if (metric !== 'key-count' && !(areCostsEnabled && Object.hasOwn(METRICS, metric)))
     throw new CommandError('ERR Unrecognized sort metric for ORDERBY.');
   let limit: number | undefined;
   let isDescending: boolean | undefined;
-  const once = (given: unknown): void => {
-    if (given !== undefined) throw new CommandError('ERR Multiple filters of the same type are disallowed.');
+  const rejectDuplicate = (previous: unknown): void => {
+    if (previous !== undefined)
+      throw new CommandError('ERR Multiple filters of the same type are disallowed.');
   };
   for (let at = 4; at < args.length; at++) {
-    const word = args[at]!;
-    if (isWord(word, 'limit') && at + 1 < args.length) {
-      once(limit);
+    const arg = args[at]!;
+    if (isKeyword(arg, 'limit') && at + 1 < args.length) {
+      rejectDuplicate(limit);
       limit = limitArgument(args[++at]!);
-    } else if (isWord(word, 'asc') || isWord(word, 'desc')) {
-      once(isDescending);
-      isDescending = isWord(word, 'desc');
+    } else if (isKeyword(arg, 'asc') || isKeyword(arg, 'desc')) {
+      rejectDuplicate(isDescending);
+      isDescending = isKeyword(arg, 'desc');
     } else throw syntaxError();
   }
   return { metric, limit: limit ?? HASH_SLOTS, isDescending: isDescending ?? true };
@@ -84,24 +87,22 @@ function limitArgument(bytes: Buffer): number {
 }
 
 /** Slots that are equal stand in the order of their numbers, either way. */
-async function inOrder(
+async function sortSlots(
   { node, table }: Session,
   slots: readonly number[],
   { metric, limit, isDescending }: Order,
 ): Promise<readonly number[]> {
   const field = METRICS[metric];
   const keys = field === undefined ? await countKeys(table, slots) : undefined;
-  const weightOf = (slot: number): number => keys?.get(slot) ?? node.slotCosts.of(table.id, slot)[field!];
-  const values = new Map(slots.map((slot) => [slot, weightOf(slot)]));
+  const metricValue = (slot: number): number => keys?.get(slot) ?? node.slotCosts.get(table.id, slot)[field!];
+  const values = new Map(slots.map((slot) => [slot, metricValue(slot)]));
   const direction = isDescending ? -1 : 1;
-  return [...slots]
-    .sort((one, other) => direction * (values.get(one)! - values.get(other)!) || one - other)
-    .slice(0, limit);
+  return [...slots].sort((a, b) => direction * (values.get(a)! - values.get(b)!) || a - b).slice(0, limit);
 }
 
 /** Slots in a row are counted in one walk. */
 async function countKeys(table: TableView, slots: readonly number[]): Promise<ReadonlyMap<number, number>> {
-  const sorted = [...slots].sort((one, other) => one - other);
+  const sorted = [...slots].sort((a, b) => a - b);
   const counted = new Map<number, number>();
   for (let from = 0; from < sorted.length; ) {
     let to = from;
@@ -115,6 +116,6 @@ async function countKeys(table: TableView, slots: readonly number[]): Promise<Re
   return counted;
 }
 
-function numbers(first: number, last: number): readonly number[] {
+function integerRange(first: number, last: number): readonly number[] {
   return Array.from({ length: Math.max(0, last - first + 1) }, (_, at) => first + at);
 }

@@ -1,16 +1,16 @@
 /** SLOWLOG: the commands that took long on their way through this node. Each node has its own. */
 import { array, bulk, error, integer, OK, type Reply } from '../../resp/reply.js';
 import { parseInteger } from '../core/arguments.js';
-import { traits } from '../core/command-flags.js';
-import { type Args, CommandError, type LocalRow } from '../core/command-spec.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import { type Args, CommandError, type LocalCommand } from '../core/command-spec.js';
 import { wrongSubcommandUse } from '../core/errors.js';
-import { forOperators } from '../core/operator-only.js';
+import { operatorOnly } from '../core/operator-only.js';
 import { helpReply } from '../core/text-replies.js';
 import type { SlowCall } from './node-admin.js';
 import type { Session } from './session.js';
 
-const ADMIN = { group: 'server', ...traits([], ['admin', 'loading', 'stale']) } as const;
-const GIVEN_DEFAULT = 10;
+const ADMIN = { group: 'server', ...flagsAndCategories([], ['admin', 'loading', 'stale']) } as const;
+const DEFAULT_COUNT = 10;
 
 const get = {
   name: 'slowlog|get',
@@ -19,23 +19,23 @@ const get = {
   complexity: 'O(N) where N is the number of entries returned',
   arity: -2,
   ...ADMIN,
-  local: forOperators(newestCalls),
-} as const satisfies LocalRow;
+  local: operatorOnly(newestCalls),
+} as const satisfies LocalCommand;
 
 function newestCalls(session: Session, args: Args): Reply {
   if (args.length > 3) return error(wrongSubcommandUse('slowlog', args[1]!));
-  const count = args[2] === undefined ? GIVEN_DEFAULT : Number(parseInteger(args[2]) ?? Number.NaN);
+  const count = args[2] === undefined ? DEFAULT_COUNT : Number(parseInteger(args[2]) ?? Number.NaN);
   if (!(count >= -1)) throw new CommandError('ERR count should be greater than or equal to -1');
   const { slowCalls } = session.node;
   return array(slowCalls.newest(count === -1 ? slowCalls.length : count).map(callReply));
 }
 
-function callReply({ id, atMs, micros, words, address, clientName }: SlowCall): Reply {
+function callReply({ id, atMs, micros, args, address, clientName }: SlowCall): Reply {
   return array([
     integer(id),
     integer(Math.floor(atMs / 1000)),
     integer(micros),
-    array(words.map(bulk)),
+    array(args.map(bulk)),
     bulk(address),
     bulk(clientName),
   ]);
@@ -48,8 +48,8 @@ const len = {
   complexity: 'O(1)',
   arity: 2,
   ...ADMIN,
-  local: forOperators((session) => integer(session.node.slowCalls.length)),
-} as const satisfies LocalRow;
+  local: operatorOnly((session) => integer(session.node.slowCalls.length)),
+} as const satisfies LocalCommand;
 
 const reset = {
   name: 'slowlog|reset',
@@ -58,11 +58,11 @@ const reset = {
   complexity: 'O(N) where N is the number of entries in the slowlog',
   arity: 2,
   ...ADMIN,
-  local: forOperators((session) => {
+  local: operatorOnly((session) => {
     session.node.slowCalls.reset();
     return OK;
   }),
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
 const help = {
   name: 'slowlog|help',
@@ -71,7 +71,7 @@ const help = {
   group: 'server',
   complexity: 'O(1)',
   arity: 2,
-  ...traits([], ['loading', 'stale']),
+  ...flagsAndCategories([], ['loading', 'stale']),
   local: () =>
     helpReply('slowlog', [
       'GET [<count>]',
@@ -82,16 +82,16 @@ const help = {
       'RESET',
       '    Forget them.',
     ]),
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
-export const slowlogRow: LocalRow = {
+export const slowlogCommand: LocalCommand = {
   name: 'slowlog',
   summary: 'A container for slow log commands.',
   since: '2.2.12',
   group: 'server',
   complexity: 'Depends on subcommand.',
   arity: -2,
-  ...traits([], []),
+  ...flagsAndCategories([], []),
   subcommands: [get, help, len, reset],
   local: (_session, args) => error(wrongSubcommandUse('slowlog', args[1]!)),
 };

@@ -5,10 +5,10 @@
  * Sums by exclusive or where order means nothing, a chain where it does. What is hashed here are the parts of a value as DUMP gives them.
  */
 
-import { openPayload } from '../../rdb/dump-payload.js';
+import { decodeDumpPayload } from '../../rdb/dump-payload.js';
 import { Input } from '../../rdb/input.js';
 import { readValue } from '../../rdb/read-value.js';
-import type { Part } from '../../rdb/value.js';
+import type { ValuePart } from '../../rdb/value.js';
 import { formatDouble } from '../../resp/number.js';
 
 export type Sha1 = (bytes: Buffer) => Buffer;
@@ -18,7 +18,7 @@ const DIGEST_BYTES = 20;
 const TYPES = { string: 0, list: 1, set: 2, zset: 3, hash: 4, module: 5, stream: 6 } as const;
 const SEQUENCE_BITS = 64n;
 
-export class Digest {
+export class DataDigest {
   readonly bytes = Buffer.alloc(DIGEST_BYTES);
 
   constructor(private readonly sha1: Sha1) {}
@@ -31,27 +31,27 @@ export class Digest {
   }
 
   /** In this order. */
-  chain(words: readonly Buffer[]): this {
-    for (const word of words) this.sha1(this.add(word).bytes).copy(this.bytes);
+  chain(values: readonly Buffer[]): this {
+    for (const value of values) this.sha1(this.add(value).bytes).copy(this.bytes);
     return this;
   }
 
   /** What belongs together, and stands in no order among others. */
-  addTogether(...words: readonly Buffer[]): void {
-    this.add(new Digest(this.sha1).chain(words).bytes);
+  addTuple(...values: readonly Buffer[]): void {
+    this.add(new DataDigest(this.sha1).chain(values).bytes);
   }
 
   /** A value as DUMP gives it. */
   addValue(dump: Buffer, expires: boolean): this {
-    const { value, isValkeys } = openPayload(dump)!;
-    const next = readValue(new Input(value), isValkeys);
+    const { value, isValkey } = decodeDumpPayload(dump)!;
+    const next = readValue(new Input(value), isValkey);
     let part = next();
-    if (part !== undefined) this.chain([numberOf(TYPES[part.kind])]);
+    if (part !== undefined) this.chain([encodeUint32(TYPES[part.kind])]);
     for (; part !== undefined; part = next()) this.addPart(part);
     return expires ? this.add(Buffer.from('!!expire!!')) : this;
   }
 
-  private addPart(part: Part): void {
+  private addPart(part: ValuePart): void {
     switch (part.kind) {
       case 'module':
         // Redis' own modules tell it nothing of their values.
@@ -63,15 +63,15 @@ export class Digest {
       case 'set':
         return part.elements.forEach((element) => void this.add(element));
       case 'hash':
-        return part.fields.forEach(({ key, value }) => void this.addTogether(key, value));
+        return part.fields.forEach(({ key, value }) => void this.addTuple(key, value));
       case 'zset':
         return part.members.forEach(({ member, score }) => {
-          this.addTogether(member, Buffer.from(formatDouble(score)));
+          this.addTuple(member, Buffer.from(formatDouble(score)));
         });
       case 'stream':
-        for (const { id, words } of part.entries) {
+        for (const { id, fieldsAndValues } of part.entries) {
           const [ms, sequence] = [id >> SEQUENCE_BITS, BigInt.asUintN(Number(SEQUENCE_BITS), id)];
-          this.chain([Buffer.from(`${ms}.${sequence}`), ...words]);
+          this.chain([Buffer.from(`${ms}.${sequence}`), ...fieldsAndValues]);
         }
     }
   }
@@ -82,7 +82,7 @@ export class Digest {
 }
 
 /** As the network writes it. */
-export function numberOf(value: number): Buffer {
+export function encodeUint32(value: number): Buffer {
   const bytes = Buffer.alloc(4);
   bytes.writeUInt32BE(value);
   return bytes;

@@ -5,8 +5,8 @@
  */
 import { array, integer } from '../../resp/reply.js';
 import { integerArgument, timeoutArgument } from '../core/arguments.js';
-import { traits } from '../core/command-flags.js';
-import { CommandError, type LocalRow } from '../core/command-spec.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import { CommandError, type LocalCommand } from '../core/command-spec.js';
 import { NOT_POSITIVE } from '../core/errors.js';
 
 const wait = {
@@ -16,12 +16,12 @@ const wait = {
   group: 'generic',
   complexity: 'O(1)',
   arity: 3,
-  ...traits(['blocking', 'connection'], ['blocking']),
+  ...flagsAndCategories(['blocking', 'connection'], ['blocking']),
   async local(session, args) {
     const needed = Math.min(Math.max(0, Number(integerArgument(args[1]!))), REPLICAS_MAX);
-    return integer(await session.replicasWith(needed, timeoutArgument(args[2]!)));
+    return integer(await session.waitForReplicas(needed, timeoutArgument(args[2]!)));
   },
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
 /** A write of a table in quorum mode is on synced disks before it is answered. */
 const waitAof = {
@@ -32,24 +32,24 @@ const waitAof = {
   group: 'generic',
   complexity: 'O(1)',
   arity: 4,
-  ...traits(['blocking', 'connection'], ['blocking']),
+  ...flagsAndCategories(['blocking', 'connection'], ['blocking']),
   async local(session, args) {
     const local = Number(integerArgument(args[1]!));
-    if (local < 0 || local > 1) throw new CommandError(NO_LOCAL_COUNT);
+    if (local < 0 || local > 1) throw new CommandError(INVALID_NUMLOCAL);
     const needed = Number(integerArgument(args[2]!, NOT_POSITIVE));
     if (needed < 0) throw new CommandError(NOT_POSITIVE);
     const timeoutMs = timeoutArgument(args[3]!);
-    if (local > 0 && session.isAsync) throw new CommandError(NOT_IN_ASYNC);
-    const count = await session.replicasWith(Math.min(needed, REPLICAS_MAX), timeoutMs);
+    if (local > 0 && session.isAsync) throw new CommandError(NUMLOCAL_IN_ASYNC_TABLE);
+    const count = await session.waitForReplicas(Math.min(needed, REPLICAS_MAX), timeoutMs);
     return array([integer(session.isAsync ? 0 : 1), integer(count)]);
   },
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
-const NO_LOCAL_COUNT = 'ERR value is out of range, must be between 0 and 1';
-const NOT_IN_ASYNC =
+const INVALID_NUMLOCAL = 'ERR value is out of range, must be between 0 and 1';
+const NUMLOCAL_IN_ASYNC_TABLE =
   'ERR WAITAOF cannot be used when numlocal is set in an async table: its leaders tell nobody when they have synced a write';
 
 /** More than any group has. */
 const REPLICAS_MAX = 1000;
 
-export const waitRows = [wait, waitAof] as const;
+export const waitCommands = [wait, waitAof] as const;

@@ -6,15 +6,15 @@
  */
 
 import { integer, latin1, type Reply } from '../../resp/reply.js';
-import { keyOf, nameOf } from '../../slot/model/key-encoding.js';
+import { fromKeyName, toKeyName } from '../../slot/model/key-encoding.js';
 import type { Fields, Pair, Txn, View } from '../../slot/model/txn.js';
 import { pushAll } from '../../util/lists.js';
-import { isThere } from '../collections/collection.js';
+import { existsAs } from '../collections/collection.js';
 import { storeSet } from '../collections/store-result.js';
-import { isWord } from '../core/arguments.js';
-import { traits } from '../core/command-flags.js';
-import { type Args, CommandError, type ReadRow, type WriteRow } from '../core/command-spec.js';
-import { countOfKeys, positiveOption } from '../core/count-arguments.js';
+import { isKeyword } from '../core/arguments.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import { type Args, CommandError, type ReadCommand, type WriteCommand } from '../core/command-spec.js';
+import { parseNonNegativeOption, parseNumKeys } from '../core/count-arguments.js';
 import { syntaxError } from '../core/errors.js';
 import { countedKeys, keyAt, keys, keysFrom } from '../core/key-specs.js';
 
@@ -27,41 +27,41 @@ interface Operation {
 const EMPTY = Buffer.alloc(0);
 
 /** All of them are looked at before the first is read: a key of another type is an error wherever it stands. */
-function setsAt(view: View, names: readonly Buffer[]): (Fields | undefined)[] {
+function openSets(view: View, names: readonly Buffer[]): (Fields | undefined)[] {
   view.prefetch(names);
-  return names.map((key) => (isThere(view, key, 'set') ? view.fields(key) : undefined));
+  return names.map((key) => (existsAs(view, key, 'set') ? view.fields(key) : undefined));
 }
 
-function namesOf(set: Fields): string[] {
+function memberNames(set: Fields): string[] {
   const names: string[] = [];
-  for (const { key } of set.all()) names.push(nameOf(key));
+  for (const { key } of set.all()) names.push(toKeyName(key));
   return names;
 }
 
 /** The names that are in the set, or those that aren't. */
-function chosen(names: readonly string[], set: Fields, areIn: boolean): string[] {
-  const found = set.getAll(names.map(keyOf));
-  return names.filter((_, at) => (found[at] !== undefined) === areIn);
+function filterByMembership(names: readonly string[], set: Fields, isMember: boolean): string[] {
+  const found = set.getAll(names.map(fromKeyName));
+  return names.filter((_, at) => (found[at] !== undefined) === isMember);
 }
 
 /** Members looked up together when only some are wanted; each further time twice as many. */
-const FIRST_LOOKED_UP = 1024;
+const INITIAL_BATCH_SIZE = 1024;
 
 /** At least `most` where there are as many. */
-function commonMembers(sets: readonly (Fields | undefined)[], most: number): readonly string[] {
-  const there = sets.filter((set) => set !== undefined);
-  if (there.length < sets.length) return [];
-  const [smallest, ...others] = there.sort((one, other) => one.count - other.count);
-  if (most >= smallest!.count) return others.reduce<readonly string[]>(intersect, namesOf(smallest!));
+function commonMembers(sets: readonly (Fields | undefined)[], limit: number): readonly string[] {
+  const existing = sets.filter((set) => set !== undefined);
+  if (existing.length < sets.length) return [];
+  const [smallest, ...others] = existing.sort((a, b) => a.count - b.count);
+  if (limit >= smallest!.count) return others.reduce<readonly string[]>(intersect, memberNames(smallest!));
   const found: string[] = [];
   let position: number | undefined = 0;
-  for (let count = FIRST_LOOKED_UP; position !== undefined && found.length < most; count *= 2) {
+  for (let count = INITIAL_BATCH_SIZE; position !== undefined && found.length < limit; count *= 2) {
     const page = smallest!.scan(position, count);
     pushAll(
       found,
       others.reduce<readonly string[]>(
         intersect,
-        page.pairs.map(({ key }) => nameOf(key)),
+        page.pairs.map(({ key }) => toKeyName(key)),
       ),
     );
     position = page.next;
@@ -70,27 +70,27 @@ function commonMembers(sets: readonly (Fields | undefined)[], most: number): rea
 }
 
 function intersect(names: readonly string[], set: Fields): readonly string[] {
-  return names.length === 0 ? names : chosen(names, set, true);
+  return names.length === 0 ? names : filterByMembership(names, set, true);
 }
 
 function union(sets: readonly (Fields | undefined)[]): readonly string[] {
   const names = new Set<string>();
-  for (const set of sets) for (const name of set === undefined ? [] : namesOf(set)) names.add(name);
+  for (const set of sets) for (const name of set === undefined ? [] : memberNames(set)) names.add(name);
   return [...names];
 }
 
 function difference([first, ...others]: readonly (Fields | undefined)[]): readonly string[] {
-  let left = first === undefined ? [] : namesOf(first);
+  let remaining = first === undefined ? [] : memberNames(first);
   for (const set of others) {
-    if (set === undefined || left.length === 0) continue;
-    if (set.count > left.length) {
-      left = chosen(left, set, false);
+    if (set === undefined || remaining.length === 0) continue;
+    if (set.count > remaining.length) {
+      remaining = filterByMembership(remaining, set, false);
     } else {
-      const gone = new Set(namesOf(set));
-      left = left.filter((name) => !gone.has(name));
+      const removed = new Set(memberNames(set));
+      remaining = remaining.filter((name) => !removed.has(name));
     }
   }
-  return left;
+  return remaining;
 }
 
 const INTER: Operation = {
@@ -100,13 +100,17 @@ const INTER: Operation = {
 const UNION: Operation = { compute: union, readsAll: true };
 const DIFF: Operation = { compute: difference, readsAll: false };
 
-function result(view: View, names: readonly Buffer[], { compute, readsAll }: Operation): readonly string[] {
-  const sets = setsAt(view, names);
+function runOperation(
+  view: View,
+  names: readonly Buffer[],
+  { compute, readsAll }: Operation,
+): readonly string[] {
+  const sets = openSets(view, names);
   if (readsAll) view.prefetchMembers(names);
   return compute(sets);
 }
 
-function readRow(name: string, summary: string, complexity: string, operation: Operation): ReadRow {
+function readCommand(name: string, summary: string, complexity: string, operation: Operation): ReadCommand {
   return {
     name,
     summary,
@@ -115,19 +119,19 @@ function readRow(name: string, summary: string, complexity: string, operation: O
     group: 'set',
     complexity,
     arity: -2,
-    ...traits('set', ['readonly']),
+    ...flagsAndCategories('set', ['readonly']),
     keys: keys(keysFrom(1, 'RO', 'access')),
-    read: (view, args) => ({ kind: 'set', items: result(view, args.slice(1), operation).map(latin1) }),
+    read: (view, args) => ({ kind: 'set', items: runOperation(view, args.slice(1), operation).map(latin1) }),
   };
 }
 
-function storeRow(
+function storeCommand(
   name: string,
   summary: string,
   complexity: string,
   flag: 'RW' | 'OW',
   operation: Operation,
-): WriteRow {
+): WriteCommand {
   return {
     name,
     summary,
@@ -136,34 +140,40 @@ function storeRow(
     group: 'set',
     complexity,
     arity: -3,
-    ...traits('set', ['write', 'denyoom']),
+    ...flagsAndCategories('set', ['write', 'denyoom']),
     keys: keys(keyAt(1, flag, 'update'), keysFrom(2, 'RO', 'access')),
     write(txn, args) {
       txn.prefetch(args.slice(1));
-      const members = result(txn, args.slice(2), operation);
-      return integer(storeSet(txn, args[1]!, members.map(keyOf)));
+      const members = runOperation(txn, args.slice(2), operation);
+      return integer(storeSet(txn, args[1]!, members.map(fromKeyName)));
     },
   };
 }
 
-const INTER_COST =
+const INTER_COMPLEXITY =
   'O(N*M*log(K)) with N the size of the smallest set, M the number of sets, K the size of the largest.';
-const ALL_COST = 'O(N) where N is the number of members in all given sets.';
+const LINEAR_COMPLEXITY = 'O(N) where N is the number of members in all given sets.';
 
 /** What a union needs of its members is how they are kept: names would have to be made, looked up and hashed for nothing. */
 const sunionstore = {
-  ...storeRow('sunionstore', 'Stores the union of multiple sets in a key.', ALL_COST, 'OW', UNION),
+  ...storeCommand(
+    'sunionstore',
+    'Stores the union of multiple sets in a key.',
+    LINEAR_COMPLEXITY,
+    'OW',
+    UNION,
+  ),
   write(txn, args) {
     const names = args.slice(2);
     txn.prefetch(args.slice(1));
-    const sets = setsAt(txn, names);
+    const sets = openSets(txn, names);
     txn.prefetchMembers(names);
     const members: Pair[] = [];
-    for (const set of sets) for (const member of set?.kept() ?? []) members.push(member);
+    for (const set of sets) for (const member of set?.storedPairs() ?? []) members.push(member);
     txn.delete(args[1]!);
-    return integer(txn.editFields(args[1]!, 'set').putKept(members));
+    return integer(txn.editFields(args[1]!, 'set').putStored(members));
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 const sintercard = {
   name: 'sintercard',
@@ -171,28 +181,28 @@ const sintercard = {
   since: '7.0.0',
   level: 2,
   group: 'set',
-  complexity: INTER_COST,
+  complexity: INTER_COMPLEXITY,
   arity: -3,
-  ...traits('set', ['readonly']),
+  ...flagsAndCategories('set', ['readonly']),
   keys: keys(countedKeys(1, ['RO', 'access'])),
-  validate: (args: Args) => void limitOf(args),
+  validate: (args: Args) => void parseLimit(args),
   read(view, args): Reply {
-    const limit = limitOf(args);
-    const names = args.slice(2, 2 + countOfKeys(args, 1));
-    return integer(Math.min(limit, commonMembers(setsAt(view, names), limit).length));
+    const limit = parseLimit(args);
+    const names = args.slice(2, 2 + parseNumKeys(args, 1));
+    return integer(Math.min(limit, commonMembers(openSets(view, names), limit).length));
   },
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 /** Infinity where none is given; 0 says the same. */
-function limitOf(args: Args): number {
-  const count = countOfKeys(args, 1);
+function parseLimit(args: Args): number {
+  const count = parseNumKeys(args, 1);
   if (count > args.length - 2) {
     throw new CommandError("ERR Number of keys can't be greater than number of args");
   }
   let limit = 0;
   for (let at = 2 + count; at < args.length; at += 2) {
-    if (!isWord(args[at]!, 'limit') || at + 1 === args.length) throw syntaxError();
-    limit = positiveOption(args[at + 1]!, 'LIMIT');
+    if (!isKeyword(args[at]!, 'limit') || at + 1 === args.length) throw syntaxError();
+    limit = parseNonNegativeOption(args[at + 1]!, 'LIMIT');
   }
   return limit === 0 ? Number.POSITIVE_INFINITY : limit;
 }
@@ -205,15 +215,15 @@ const smove = {
   group: 'set',
   complexity: 'O(log(N))',
   arity: 4,
-  ...traits('set', ['write', 'fast']),
+  ...flagsAndCategories('set', ['write', 'fast']),
   keys: keys(keyAt(1, 'RW', 'access', 'delete'), keyAt(2, 'RW', 'insert')),
   write: (txn, args) => integer(move(txn, args) ? 1 : 0),
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 function move(txn: Txn, [, from, to, member]: Args): boolean {
   txn.prefetch([from!, to!]);
-  if (!isThere(txn, from!, 'set')) return false;
-  isThere(txn, to!, 'set');
+  if (!existsAs(txn, from!, 'set')) return false;
+  existsAs(txn, to!, 'set');
   const source = txn.editFields(from!, 'set');
   if (from!.equals(to!)) return source.get(member!) !== undefined;
   if (source.delete(member!) === undefined) return false;
@@ -221,13 +231,25 @@ function move(txn: Txn, [, from, to, member]: Args): boolean {
   return true;
 }
 
-export const setAlgebraRows = [
-  readRow('sinter', 'Returns the intersect of multiple sets.', INTER_COST, INTER),
-  storeRow('sinterstore', 'Stores the intersect of multiple sets in a key.', INTER_COST, 'RW', INTER),
+export const setOperationCommands = [
+  readCommand('sinter', 'Returns the intersect of multiple sets.', INTER_COMPLEXITY, INTER),
+  storeCommand(
+    'sinterstore',
+    'Stores the intersect of multiple sets in a key.',
+    INTER_COMPLEXITY,
+    'RW',
+    INTER,
+  ),
   sintercard,
-  readRow('sunion', 'Returns the union of multiple sets.', ALL_COST, UNION),
+  readCommand('sunion', 'Returns the union of multiple sets.', LINEAR_COMPLEXITY, UNION),
   sunionstore,
-  readRow('sdiff', 'Returns the difference of multiple sets.', ALL_COST, DIFF),
-  storeRow('sdiffstore', 'Stores the difference of multiple sets in a key.', ALL_COST, 'OW', DIFF),
+  readCommand('sdiff', 'Returns the difference of multiple sets.', LINEAR_COMPLEXITY, DIFF),
+  storeCommand(
+    'sdiffstore',
+    'Stores the difference of multiple sets in a key.',
+    LINEAR_COMPLEXITY,
+    'OW',
+    DIFF,
+  ),
   smove,
 ] as const;

@@ -3,36 +3,44 @@
  *
  * Members lie in the order of their hashes. What SPOP takes is decided by the entry's dice, so that every replica takes the same.
  */
-import { listOf } from '../../resp/packer.js';
+import { buildList } from '../../resp/packer.js';
 import { array, bulk, integer, NULL, type Reply } from '../../resp/reply.js';
 import type { EditableFields, Fields, ReadContext, Txn, View, WriteContext } from '../../slot/model/txn.js';
 import {
   countArgument,
-  isThere,
-  mapped,
-  pickSome,
-  picksArgument,
-  WALKED_NOTHING,
-  walk,
+  EMPTY_SCAN_REPLY,
+  existsAs,
+  mapIterable,
+  pickRandom,
+  randomCountArgument,
+  scanCollection,
 } from '../collections/collection.js';
-import { traits } from '../core/command-flags.js';
-import type { Args, ReadRow, WriteRow } from '../core/command-spec.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import type { Args, ReadCommand, WriteCommand } from '../core/command-spec.js';
 import { syntaxError } from '../core/errors.js';
-import { DELETE_KEY, INSERT_KEY, READ_KEY, SEEN_KEY, TAKE_KEY } from '../core/key-specs.js';
-import { scanCursor } from '../keys/scan.js';
+import { DELETE_KEY, INSERT_KEY, INSPECT_KEY, READ_DELETE_KEY, READ_KEY } from '../core/key-specs.js';
+import { parseScanCursor } from '../keys/scan.js';
 
-const READ = { group: 'set', ...traits('set', ['readonly']), keys: READ_KEY } as const;
-const FAST_READ = { group: 'set', ...traits('set', ['readonly', 'fast']), keys: READ_KEY } as const;
-const FAST_WRITE = { group: 'set', ...traits('set', ['write', 'fast']), keys: DELETE_KEY } as const;
+const READ_SPEC = { group: 'set', ...flagsAndCategories('set', ['readonly']), keys: READ_KEY } as const;
+const FAST_READ = {
+  group: 'set',
+  ...flagsAndCategories('set', ['readonly', 'fast']),
+  keys: READ_KEY,
+} as const;
+const FAST_WRITE = {
+  group: 'set',
+  ...flagsAndCategories('set', ['write', 'fast']),
+  keys: DELETE_KEY,
+} as const;
 const EMPTY = Buffer.alloc(0);
 const EMPTY_SET: Reply = { kind: 'set', items: [] };
 
-function setAt(view: View, key: Buffer): Fields | undefined {
-  return isThere(view, key, 'set') ? view.fields(key) : undefined;
+function openSet(view: View, key: Buffer): Fields | undefined {
+  return existsAs(view, key, 'set') ? view.fields(key) : undefined;
 }
 
 function editSet(txn: Txn, key: Buffer): EditableFields {
-  isThere(txn, key, 'set');
+  existsAs(txn, key, 'set');
   return txn.editFields(key, 'set');
 }
 
@@ -44,13 +52,13 @@ const sadd = {
   group: 'set',
   complexity: 'O(log(N)) for each member, with N being the size of the set.',
   arity: -3,
-  ...traits('set', ['write', 'denyoom', 'fast']),
+  ...flagsAndCategories('set', ['write', 'denyoom', 'fast']),
   keys: INSERT_KEY,
   write(txn, args) {
     const members = args.slice(2).map((key) => ({ key, value: EMPTY }));
     return integer(editSet(txn, args[1]!).putAll(members));
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 const srem = {
   name: 'srem',
@@ -61,7 +69,7 @@ const srem = {
   arity: -3,
   ...FAST_WRITE,
   write: (txn, args) => integer(editSet(txn, args[1]!).deleteAll(args.slice(2))),
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 const sismember = {
   name: 'sismember',
@@ -71,9 +79,9 @@ const sismember = {
   complexity: 'O(log(N))',
   arity: 3,
   ...FAST_READ,
-  keys: SEEN_KEY,
-  read: (view, args) => memberReply(setAt(view, args[1]!)?.get(args[2]!)),
-} as const satisfies ReadRow;
+  keys: INSPECT_KEY,
+  read: (view, args) => memberReply(openSet(view, args[1]!)?.get(args[2]!)),
+} as const satisfies ReadCommand;
 
 const smismember = {
   name: 'smismember',
@@ -85,10 +93,10 @@ const smismember = {
   ...FAST_READ,
   read(view, args) {
     const members = args.slice(2);
-    const found = setAt(view, args[1]!)?.getAll(members);
+    const found = openSet(view, args[1]!)?.getAll(members);
     return array(members.map((_, i) => memberReply(found?.[i])));
   },
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 function memberReply(found: Buffer | undefined): Reply {
   return integer(found === undefined ? 0 : 1);
@@ -102,9 +110,9 @@ const scard = {
   complexity: 'O(1)',
   arity: 2,
   ...FAST_READ,
-  keys: SEEN_KEY,
-  read: (view, args) => integer(setAt(view, args[1]!)?.count ?? 0),
-} as const satisfies ReadRow;
+  keys: INSPECT_KEY,
+  read: (view, args) => integer(openSet(view, args[1]!)?.count ?? 0),
+} as const satisfies ReadCommand;
 
 const smembers = {
   name: 'smembers',
@@ -113,13 +121,13 @@ const smembers = {
   level: 1,
   complexity: 'O(N) where N is the size of the set.',
   arity: 2,
-  ...READ,
+  ...READ_SPEC,
   read: (view, args) =>
-    listOf(
+    buildList(
       'set',
-      mapped(setAt(view, args[1]!)?.all() ?? [], ({ key }) => bulk(key)),
+      mapIterable(openSet(view, args[1]!)?.all() ?? [], ({ key }) => bulk(key)),
     ),
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 const srandmember = {
   name: 'srandmember',
@@ -129,19 +137,19 @@ const srandmember = {
   level: 1,
   complexity: 'O(M*log(N)) with M being the number of members returned.',
   arity: -2,
-  ...READ,
+  ...READ_SPEC,
   validate(args: Args) {
     if (args.length > 3) throw syntaxError();
-    if (args.length === 3) picksArgument(args[2]!);
+    if (args.length === 3) randomCountArgument(args[2]!);
   },
   read: runSrandmember,
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 function runSrandmember(view: View, args: Args, ctx: ReadContext): Reply {
-  const set = setAt(view, args[1]!);
-  const [, , wanted] = args;
-  if (wanted === undefined) return set === undefined ? NULL : bulk(pickSome(set, -1, ctx)[0]!.key);
-  const picked = set === undefined ? [] : pickSome(set, picksArgument(wanted), ctx);
+  const set = openSet(view, args[1]!);
+  const [, , countArg] = args;
+  if (countArg === undefined) return set === undefined ? NULL : bulk(pickRandom(set, -1, ctx)[0]!.key);
+  const picked = set === undefined ? [] : pickRandom(set, randomCountArgument(countArg), ctx);
   return array(picked.map(({ key }) => bulk(key)));
 }
 
@@ -154,25 +162,25 @@ const spop = {
   complexity: 'O(M*log(N)) with M being the number of members popped.',
   arity: -2,
   ...FAST_WRITE,
-  keys: TAKE_KEY,
+  keys: READ_DELETE_KEY,
   validate(args: Args) {
     if (args.length > 3) throw syntaxError();
     if (args.length === 3) countArgument(args[2]!);
   },
   write: runSpop,
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 function runSpop(txn: Txn, args: Args, ctx: WriteContext): Reply {
-  const [, key, wanted] = args;
-  const there = isThere(txn, key!, 'set');
-  if (wanted === undefined) return there ? bulk(popSome(txn, key!, 1, ctx)[0]!) : NULL;
-  if (!there) return EMPTY_SET;
-  return { kind: 'set', items: popSome(txn, key!, countArgument(wanted), ctx).map(bulk) };
+  const [, key, countArg] = args;
+  const exists = existsAs(txn, key!, 'set');
+  if (countArg === undefined) return exists ? bulk(popRandom(txn, key!, 1, ctx)[0]!) : NULL;
+  if (!exists) return EMPTY_SET;
+  return { kind: 'set', items: popRandom(txn, key!, countArgument(countArg), ctx).map(bulk) };
 }
 
-function popSome(txn: Txn, key: Buffer, count: number, ctx: WriteContext): Buffer[] {
+function popRandom(txn: Txn, key: Buffer, count: number, ctx: WriteContext): Buffer[] {
   const set = txn.editFields(key, 'set');
-  const picked = pickSome(set, count, ctx).map((pair) => pair.key);
+  const picked = pickRandom(set, count, ctx).map((pair) => pair.key);
   if (picked.length === set.count) txn.delete(key);
   else set.deleteAll(picked);
   return picked;
@@ -186,15 +194,15 @@ const sscan = {
   complexity:
     'O(1) for every call. O(N) for a complete iteration, including enough command calls for the cursor to return back to 0.',
   arity: -3,
-  ...READ,
-  validate: (args: Args) => void scanCursor(args[2]!),
+  ...READ_SPEC,
+  validate: (args: Args) => void parseScanCursor(args[2]!),
   read(view, args) {
-    const set = setAt(view, args[1]!);
-    return set === undefined ? WALKED_NOTHING : walk(args, set, ({ key }) => [bulk(key)]);
+    const set = openSet(view, args[1]!);
+    return set === undefined ? EMPTY_SCAN_REPLY : scanCollection(args, set, ({ key }) => [bulk(key)]);
   },
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
-export const setRows = [
+export const setCommands = [
   sadd,
   srem,
   sismember,

@@ -4,7 +4,7 @@
  * A score is a double: decimal, hexadecimal or infinite, never NaN. A bound may be exclusive, `(1.5`; a bound between members is
  * `[m`, `(m`, `-` or `+`. A bound is turned into the key from which on the pairs of a sorted set are beyond it.
  */
-import { scoreOfSortKey, sortKeyOf } from '../../slot/model/key-encoding.js';
+import { decodeSortableScore, encodeSortableScore } from '../../slot/model/key-encoding.js';
 import type { Ordered } from '../../slot/model/txn.js';
 import type { RankRange } from '../collections/collection.js';
 import { CommandError } from '../core/command-spec.js';
@@ -14,7 +14,7 @@ const DECIMAL = /^[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?$/i;
 const HEXADECIMAL = /^([+-]?)0x([\da-f]*)(?:\.([\da-f]*))?(?:p([+-]?\d+))?$/i;
 const INFINITE = /^([+-]?)inf(?:inity)?$/i;
 const ZERO_DIGITS = /^[+-]?(?:0x)?[0.]*(?:[ep].*)?$/i;
-const OPEN = 40;
+const EXCLUSIVE = 40;
 const INCLUSIVE = 91;
 
 /** As strtod reads it, whole; undefined where it is no number. */
@@ -22,9 +22,9 @@ function parseScore(text: string): number | undefined {
   if (DECIMAL.test(text)) return Number(text);
   const infinite = INFINITE.exec(text);
   if (infinite !== null) return infinite[1] === '-' ? -Infinity : Infinity;
-  const [, sign, whole = '', fraction = '', power = '0'] = HEXADECIMAL.exec(text) ?? [];
-  if (whole + fraction === '') return undefined;
-  const value = Number(BigInt(`0x${whole}${fraction}`)) * 2 ** (Number(power) - 4 * fraction.length);
+  const [, sign, integerPart = '', fraction = '', power = '0'] = HEXADECIMAL.exec(text) ?? [];
+  if (integerPart + fraction === '') return undefined;
+  const value = Number(BigInt(`0x${integerPart}${fraction}`)) * 2 ** (Number(power) - 4 * fraction.length);
   return sign === '-' ? -value : value;
 }
 
@@ -32,9 +32,9 @@ function parseScore(text: string): number | undefined {
 export function scoreArgument(bytes: Buffer, message = NOT_A_FLOAT): number {
   const text = bytes.toString('latin1');
   const score = parseScore(text);
-  const lost =
+  const isOutOfRange =
     score === 0 ? !ZERO_DIGITS.test(text) : Math.abs(score ?? 0) === Infinity && !INFINITE.test(text);
-  if (score === undefined || lost) throw new CommandError(message);
+  if (score === undefined || isOutOfRange) throw new CommandError(message);
   return score;
 }
 
@@ -53,17 +53,17 @@ export interface Bounds {
 export function scoreBounds(low: Buffer, high: Buffer): Bounds {
   const from = scoreBound(low, true);
   const to = scoreBound(high, false);
-  return { ranks: (scores) => ({ from: scores.below(from), to: scores.below(to) }) };
+  return { ranks: (scores) => ({ from: scores.countBelow(from), to: scores.countBelow(to) }) };
 }
 
 /** Where pairs with the score begin, or end. */
 function scoreBound(bytes: Buffer, isLow: boolean): Buffer {
-  const exclusive = bytes[0] === OPEN;
+  const exclusive = bytes[0] === EXCLUSIVE;
   // A bound ends at its first zero byte, because Redis reads it as a C string; members' scores are read whole.
   const [text = ''] = bytes.toString('latin1', exclusive ? 1 : 0).split('\0', 1);
   const score = text === '' ? 0 : parseScore(text);
   if (score === undefined) throw new CommandError('ERR min or max is not a float');
-  const key = sortKeyOf(score);
+  const key = encodeSortableScore(score);
   return exclusive === isLow ? successor(key) : key;
 }
 
@@ -94,10 +94,10 @@ export function lexBounds(low: Buffer, high: Buffer): Bounds {
 function lexBound(bytes: Buffer): LexBound {
   if (bytes.length === 1 && bytes[0] === 45) return { kind: 'first' };
   if (bytes.length === 1 && bytes[0] === 43) return { kind: 'last' };
-  if (bytes[0] !== OPEN && bytes[0] !== INCLUSIVE) {
+  if (bytes[0] !== EXCLUSIVE && bytes[0] !== INCLUSIVE) {
     throw new CommandError('ERR min or max not valid string range item');
   }
-  return { kind: 'member', member: bytes.subarray(1), exclusive: bytes[0] === OPEN };
+  return { kind: 'member', member: bytes.subarray(1), exclusive: bytes[0] === EXCLUSIVE };
 }
 
 function lexRank(scores: Ordered, bound: LexBound, isLow: boolean): number {
@@ -112,15 +112,15 @@ function lexRank(scores: Ordered, bound: LexBound, isLow: boolean): number {
       .key.subarray(0, SCORE_BYTES)
       .equals(score)
   ) {
-    return rankOfName(scores, member, exclusive === isLow);
+    return binarySearchRank(scores, member, exclusive === isLow);
   }
   const key = Buffer.concat([score, member]);
   // The least key above a member's own is that with a zero after it.
-  return scores.below(exclusive === isLow ? Buffer.concat([key, ZERO]) : key);
+  return scores.countBelow(exclusive === isLow ? Buffer.concat([key, ZERO]) : key);
 }
 
 /** Finds a name by halving, whatever the scores: right where names rise with them, as in Redis. `after`: the rank behind the name itself. */
-function rankOfName(scores: Ordered, name: Buffer, after: boolean): number {
+function binarySearchRank(scores: Ordered, name: Buffer, after: boolean): number {
   let low = 0;
   let high = scores.count;
   while (low < high) {
@@ -135,12 +135,12 @@ function rankOfName(scores: Ordered, name: Buffer, after: boolean): number {
 const SCORE_BYTES = 8;
 const ZERO = Buffer.alloc(1);
 
-export interface Scored {
+export interface ScoredMember {
   readonly member: Buffer;
   readonly score: number;
 }
 
 /** What a key in the order of scores says. */
-export function scoredOf(key: Buffer): Scored {
-  return { member: key.subarray(8), score: scoreOfSortKey(key) };
+export function decodeScoredMember(key: Buffer): ScoredMember {
+  return { member: key.subarray(8), score: decodeSortableScore(key) };
 }

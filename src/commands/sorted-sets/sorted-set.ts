@@ -5,43 +5,51 @@
  */
 import { formatDouble } from '../../resp/number.js';
 import { array, bulk, EMPTY_ARRAY, integer, pairs, type Reply } from '../../resp/reply.js';
-import { scoreOfSortKey } from '../../slot/model/key-encoding.js';
+import { decodeSortableScore } from '../../slot/model/key-encoding.js';
 import type { Sorted, Txn, View } from '../../slot/model/txn.js';
 import {
   countArgument,
-  isThere,
-  mapped,
-  pickOptions,
-  picksReply,
+  EMPTY_SCAN_REPLY,
+  elementsInRange,
+  existsAs,
+  mapIterable,
+  parseRandomPickOptions,
+  randomPickReply,
   rankRange,
-  WALKED_NOTHING,
-  walk,
-  within,
+  scanCollection,
 } from '../collections/collection.js';
 import { indexArgument } from '../core/arguments.js';
-import { traits } from '../core/command-flags.js';
-import type { Args, CommandRow, ReadRow, WriteRow } from '../core/command-spec.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import type { Args, CommandSpec, ReadCommand, WriteCommand } from '../core/command-spec.js';
 import { syntaxError } from '../core/errors.js';
-import { DELETE_KEY, READ_KEY, SEEN_KEY, TAKE_KEY } from '../core/key-specs.js';
-import { scanCursor } from '../keys/scan.js';
-import { type Bounds, lexBounds, scoreBounds, scoredOf } from './score.js';
+import { DELETE_KEY, INSPECT_KEY, READ_DELETE_KEY, READ_KEY } from '../core/key-specs.js';
+import { parseScanCursor } from '../keys/scan.js';
+import { type Bounds, decodeScoredMember, lexBounds, scoreBounds } from './score.js';
 import { scoreReply } from './zadd.js';
 
-const READ = { group: 'sorted-set', ...traits('sortedset', ['readonly']), keys: READ_KEY } as const;
-const FAST_READ = {
+const READ_SPEC = {
   group: 'sorted-set',
-  ...traits('sortedset', ['readonly', 'fast']),
+  ...flagsAndCategories('sortedset', ['readonly']),
   keys: READ_KEY,
 } as const;
-const WRITE = { group: 'sorted-set', ...traits('sortedset', ['write']), keys: DELETE_KEY } as const;
+const FAST_READ = {
+  group: 'sorted-set',
+  ...flagsAndCategories('sortedset', ['readonly', 'fast']),
+  keys: READ_KEY,
+} as const;
+const WRITE_SPEC = {
+  group: 'sorted-set',
+  ...flagsAndCategories('sortedset', ['write']),
+  keys: DELETE_KEY,
+} as const;
 const FAST_WRITE = {
   group: 'sorted-set',
-  ...traits('sortedset', ['write', 'fast']),
-  keys: TAKE_KEY,
+  ...flagsAndCategories('sortedset', ['write', 'fast']),
+  keys: READ_DELETE_KEY,
 } as const;
 
-export function sortedAt(view: View, key: Buffer): Sorted | undefined {
-  return isThere(view, key, 'zset') ? view.sorted(key) : undefined;
+export function openSortedSet(view: View, key: Buffer): Sorted | undefined {
+  return existsAs(view, key, 'zset') ? view.sorted(key) : undefined;
 }
 
 const zrem = {
@@ -55,10 +63,10 @@ const zrem = {
   ...FAST_WRITE,
   keys: DELETE_KEY,
   write(txn, args) {
-    isThere(txn, args[1]!, 'zset');
+    existsAs(txn, args[1]!, 'zset');
     return integer(txn.editSorted(args[1]!).deleteAll(args.slice(2)));
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 const zcard = {
   name: 'zcard',
@@ -68,9 +76,9 @@ const zcard = {
   complexity: 'O(1)',
   arity: 2,
   ...FAST_READ,
-  keys: SEEN_KEY,
-  read: (view, args) => integer(sortedAt(view, args[1]!)?.scores.count ?? 0),
-} as const satisfies ReadRow;
+  keys: INSPECT_KEY,
+  read: (view, args) => integer(openSortedSet(view, args[1]!)?.scores.count ?? 0),
+} as const satisfies ReadCommand;
 
 const zscore = {
   name: 'zscore',
@@ -80,8 +88,8 @@ const zscore = {
   complexity: 'O(log(N))',
   arity: 3,
   ...FAST_READ,
-  read: (view, args) => memberScore(sortedAt(view, args[1]!)?.members.get(args[2]!)),
-} as const satisfies ReadRow;
+  read: (view, args) => memberScore(openSortedSet(view, args[1]!)?.members.get(args[2]!)),
+} as const satisfies ReadCommand;
 
 const zmscore = {
   name: 'zmscore',
@@ -93,16 +101,16 @@ const zmscore = {
   ...FAST_READ,
   read(view, args) {
     const members = args.slice(2);
-    const scores = sortedAt(view, args[1]!)?.members.getAll(members);
+    const scores = openSortedSet(view, args[1]!)?.members.getAll(members);
     return array(members.map((_, i) => memberScore(scores?.[i])));
   },
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 function memberScore(stored: Buffer | undefined): Reply {
-  return scoreReply(stored && scoreOfSortKey(stored));
+  return scoreReply(stored && decodeSortableScore(stored));
 }
 
-function popRow(name: string, summary: string, lowest: boolean): WriteRow {
+function popCommand(name: string, summary: string, lowest: boolean): WriteCommand {
   return {
     name,
     summary,
@@ -120,12 +128,14 @@ function popRow(name: string, summary: string, lowest: boolean): WriteRow {
 }
 
 function pop(txn: Txn, args: Args, lowest: boolean): Reply {
-  if (!isThere(txn, args[1]!, 'zset')) return EMPTY_ARRAY;
+  if (!existsAs(txn, args[1]!, 'zset')) return EMPTY_ARRAY;
   const set = txn.editSorted(args[1]!);
   const { count } = set.scores;
-  const most = args[2] === undefined ? 1 : Math.min(countArgument(args[2]), count);
-  const range = lowest ? { from: 0, to: most } : { from: count - most, to: count };
-  const popped = pairs([...mapped(within(set.scores, range, lowest ? 'up' : 'down'), memberAndScore)]);
+  const popCount = args[2] === undefined ? 1 : Math.min(countArgument(args[2]), count);
+  const range = lowest ? { from: 0, to: popCount } : { from: count - popCount, to: count };
+  const popped = pairs([
+    ...mapIterable(elementsInRange(set.scores, range, lowest ? 'up' : 'down'), memberAndScore),
+  ]);
   set.deleteRange(range.from, range.to);
   // The one that is popped without a count isn't nested, whatever the protocol.
   return args[2] === undefined ? array(popped.entries.flat()) : popped;
@@ -133,37 +143,42 @@ function pop(txn: Txn, args: Args, lowest: boolean): Reply {
 
 /** As a key in the order of scores tells them. */
 export function memberAndScore({ key }: { readonly key: Buffer }): [Reply, Reply] {
-  const { member, score } = scoredOf(key);
+  const { member, score } = decodeScoredMember(key);
   return [bulk(member), scoreReply(score)];
 }
 
-const POPPED = 'Deletes the sorted set if the last member was popped.';
-const zpopmin = popRow(
+const POP_SUMMARY_SUFFIX = 'Deletes the sorted set if the last member was popped.';
+const zpopmin = popCommand(
   'zpopmin',
-  `Returns the lowest-scoring members of a sorted set after removing them. ${POPPED}`,
+  `Returns the lowest-scoring members of a sorted set after removing them. ${POP_SUMMARY_SUFFIX}`,
   true,
 );
-const zpopmax = popRow(
+const zpopmax = popCommand(
   'zpopmax',
-  `Returns the highest-scoring members of a sorted set after removing them. ${POPPED}`,
+  `Returns the highest-scoring members of a sorted set after removing them. ${POP_SUMMARY_SUFFIX}`,
   false,
 );
 
-type RangeOf = (args: Args) => Bounds;
+type BoundsParser = (args: Args) => Bounds;
 
-function removeRow(name: string, since: string, what: string, rangeOf: RangeOf): WriteRow {
+function removeRangeCommand(
+  name: string,
+  since: string,
+  description: string,
+  parseBounds: BoundsParser,
+): WriteCommand {
   return {
     name,
-    summary: `Removes members in a sorted set within a range of ${what}. Deletes the sorted set if all members were removed.`,
+    summary: `Removes members in a sorted set within a range of ${description}. Deletes the sorted set if all members were removed.`,
     since,
     level: 1,
     complexity: 'O(log(N)+M*log(N)) with M being the number of elements removed.',
     arity: 4,
-    ...WRITE,
-    validate: (args) => void rangeOf(args),
+    ...WRITE_SPEC,
+    validate: (args) => void parseBounds(args),
     write(txn, args) {
-      const bounds = rangeOf(args);
-      if (!isThere(txn, args[1]!, 'zset')) return integer(0);
+      const bounds = parseBounds(args);
+      if (!existsAs(txn, args[1]!, 'zset')) return integer(0);
       const set = txn.editSorted(args[1]!);
       const { from, to } = bounds.ranks(set.scores);
       set.deleteRange(from, to);
@@ -178,11 +193,11 @@ function indexBounds(args: Args): Bounds {
   return { ranks: ({ count }) => rankRange(start, stop, count) };
 }
 
-const zremrangebyrank = removeRow('zremrangebyrank', '2.0.0', 'indexes', indexBounds);
-const zremrangebyscore = removeRow('zremrangebyscore', '1.2.0', 'scores', (args) =>
+const zremrangebyrank = removeRangeCommand('zremrangebyrank', '2.0.0', 'indexes', indexBounds);
+const zremrangebyscore = removeRangeCommand('zremrangebyscore', '1.2.0', 'scores', (args) =>
   scoreBounds(args[2]!, args[3]!),
 );
-const zremrangebylex = removeRow('zremrangebylex', '2.8.9', 'members', (args) =>
+const zremrangebylex = removeRangeCommand('zremrangebylex', '2.8.9', 'members', (args) =>
   lexBounds(args[2]!, args[3]!),
 );
 
@@ -194,14 +209,14 @@ const zrandmember = {
   level: 1,
   complexity: 'O(M*log(N)) with M being the number of members returned.',
   arity: -2,
-  ...READ,
-  validate: (args: Args) => void pickOptions(args, 'withscores'),
+  ...READ_SPEC,
+  validate: (args: Args) => void parseRandomPickOptions(args, 'withscores'),
   read(view, args, ctx) {
-    const members = sortedAt(view, args[1]!)?.members;
-    const showScore = (value: Buffer) => scoreReply(scoreOfSortKey(value));
-    return picksReply(pickOptions(args, 'withscores'), members, showScore, ctx);
+    const members = openSortedSet(view, args[1]!)?.members;
+    const formatScore = (value: Buffer) => scoreReply(decodeSortableScore(value));
+    return randomPickReply(parseRandomPickOptions(args, 'withscores'), members, formatScore, ctx);
   },
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 const zscan = {
   name: 'zscan',
@@ -211,16 +226,19 @@ const zscan = {
   complexity:
     'O(1) for every call. O(N) for a complete iteration, including enough command calls for the cursor to return back to 0.',
   arity: -3,
-  ...READ,
-  validate: (args: Args) => void scanCursor(args[2]!),
+  ...READ_SPEC,
+  validate: (args: Args) => void parseScanCursor(args[2]!),
   read(view, args) {
-    const members = sortedAt(view, args[1]!)?.members;
-    if (members === undefined) return WALKED_NOTHING;
-    return walk(args, members, ({ key, value }) => [bulk(key), bulk(formatDouble(scoreOfSortKey(value)))]);
+    const members = openSortedSet(view, args[1]!)?.members;
+    if (members === undefined) return EMPTY_SCAN_REPLY;
+    return scanCollection(args, members, ({ key, value }) => [
+      bulk(key),
+      bulk(formatDouble(decodeSortableScore(value))),
+    ]);
   },
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
-export const sortedSetRows: readonly CommandRow[] = [
+export const sortedSetCommands: readonly CommandSpec[] = [
   zrem,
   zcard,
   zscore,

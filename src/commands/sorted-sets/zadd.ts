@@ -2,30 +2,30 @@
  * ZADD and ZINCRBY: options, and what becomes of each member's score.
  */
 import { integer, NULL, type Reply } from '../../resp/reply.js';
-import { scoreOfSortKey, sortKeyOf } from '../../slot/model/key-encoding.js';
+import { decodeSortableScore, encodeSortableScore } from '../../slot/model/key-encoding.js';
 import type { EditableSorted, Pair, Txn } from '../../slot/model/txn.js';
-import { isThere } from '../collections/collection.js';
-import { isWord } from '../core/arguments.js';
-import { traits } from '../core/command-flags.js';
-import { type Args, CommandError, type WriteRow } from '../core/command-spec.js';
+import { existsAs } from '../collections/collection.js';
+import { isKeyword } from '../core/arguments.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import { type Args, CommandError, type WriteCommand } from '../core/command-spec.js';
 import { syntaxError } from '../core/errors.js';
-import { CHANGE_KEY, UPDATE_KEY } from '../core/key-specs.js';
-import { addScores, type Scored, scoreArgument } from './score.js';
+import { READ_UPDATE_KEY, UPDATE_KEY } from '../core/key-specs.js';
+import { addScores, type ScoredMember, scoreArgument } from './score.js';
 
-const TRAITS = {
+const COMMON = {
   group: 'sorted-set',
-  ...traits('sortedset', ['write', 'denyoom', 'fast']),
+  ...flagsAndCategories('sortedset', ['write', 'denyoom', 'fast']),
   keys: UPDATE_KEY,
 } as const;
-const WORDS = ['nx', 'xx', 'gt', 'lt', 'ch', 'incr'] as const;
-export type Option = (typeof WORDS)[number];
+const KEYWORDS = ['nx', 'xx', 'gt', 'lt', 'ch', 'incr'] as const;
+export type ZaddOption = (typeof KEYWORDS)[number];
 
-const NO_OPTIONS: ReadonlySet<Option> = new Set();
-const INCREMENT: ReadonlySet<Option> = new Set<Option>(['incr']);
+const NO_OPTIONS: ReadonlySet<ZaddOption> = new Set();
+const INCREMENT: ReadonlySet<ZaddOption> = new Set<ZaddOption>(['incr']);
 
-export interface Addition {
-  readonly options: ReadonlySet<Option>;
-  readonly scored: readonly Scored[];
+export interface ZaddRequest {
+  readonly options: ReadonlySet<ZaddOption>;
+  readonly scored: readonly ScoredMember[];
 }
 
 const zadd = {
@@ -36,32 +36,32 @@ const zadd = {
   level: 1,
   complexity: 'O(log(N)) for each item added, where N is the number of elements in the sorted set.',
   arity: -4,
-  ...TRAITS,
-  validate: (args: Args) => void addition(args),
-  write: (txn, args) => addScored(txn, args[1]!, addition(args)),
-} as const satisfies WriteRow;
+  ...COMMON,
+  validate: (args: Args) => void parseZadd(args),
+  write: (txn, args) => runZadd(txn, args[1]!, parseZadd(args)),
+} as const satisfies WriteCommand;
 
-function addition(args: Args): Addition {
+function parseZadd(args: Args): ZaddRequest {
   let options = NO_OPTIONS;
   let at = 2;
-  for (let option = optionOf(args[at]); option !== undefined; option = optionOf(args[++at])) {
+  for (let option = parseOption(args[at]); option !== undefined; option = parseOption(args[++at])) {
     options = new Set([...options, option]);
   }
   if (at === args.length || (args.length - at) % 2 === 1) throw syntaxError();
   if (options !== NO_OPTIONS) checkOptions(options, (args.length - at) / 2);
-  const scored: Scored[] = [];
+  const scored: ScoredMember[] = [];
   for (; at < args.length; at += 2) {
     scored.push({ score: scoreArgument(args[at]!), member: args[at + 1]! });
   }
   return { options, scored };
 }
 
-function optionOf(word: Buffer | undefined): Option | undefined {
-  return word && WORDS.find((option) => isWord(word, option));
+function parseOption(arg: Buffer | undefined): ZaddOption | undefined {
+  return arg && KEYWORDS.find((option) => isKeyword(arg, option));
 }
 
-function checkOptions(options: ReadonlySet<Option>, pairs: number): void {
-  const exclusive = ['gt', 'lt', 'nx'].filter((option) => options.has(option as Option)).length;
+function checkOptions(options: ReadonlySet<ZaddOption>, pairs: number): void {
+  const exclusive = ['gt', 'lt', 'nx'].filter((option) => options.has(option as ZaddOption)).length;
   if (options.has('nx') && options.has('xx')) {
     throw new CommandError('ERR XX and NX options at the same time are not compatible');
   }
@@ -73,53 +73,59 @@ function checkOptions(options: ReadonlySet<Option>, pairs: number): void {
   }
 }
 
-export function addScored(txn: Txn, key: Buffer, { options, scored }: Addition): Reply {
-  isThere(txn, key, 'zset');
+export function runZadd(txn: Txn, key: Buffer, { options, scored }: ZaddRequest): Reply {
+  existsAs(txn, key, 'zset');
   const set = txn.editSorted(key);
-  if (options.size === 0) return integer(set.putAll(scored.map(stored)));
-  const { counted, last } = addWith(set, scored, options);
-  return options.has('incr') ? scoreReply(last) : integer(counted);
+  if (options.size === 0) return integer(set.putAll(scored.map(toPair)));
+  const { count, last } = addWithOptions(set, scored, options);
+  return options.has('incr') ? scoreReply(last) : integer(count);
 }
 
-function stored({ member, score }: Scored): Pair {
-  return { key: member, value: sortKeyOf(score) };
+function toPair({ member, score }: ScoredMember): Pair {
+  return { key: member, value: encodeSortableScore(score) };
 }
 
-interface Added {
-  readonly counted: number;
+interface AddResult {
+  readonly count: number;
   /** The last member's score; undefined where the options refused it. */
   readonly last: number | undefined;
 }
 
 /** Each member meets what the ones before it have left. */
-function addWith(set: EditableSorted, scored: readonly Scored[], options: ReadonlySet<Option>): Added {
+function addWithOptions(
+  set: EditableSorted,
+  scored: readonly ScoredMember[],
+  options: ReadonlySet<ZaddOption>,
+): AddResult {
   const before = set.members.getAll(scored.map(({ member }) => member));
-  const changed = new Map<string, Scored>();
-  let counted = 0;
+  const changed = new Map<string, ScoredMember>();
+  let count = 0;
   let last: number | undefined;
   for (const [i, { member, score }] of scored.entries()) {
     const name = member.toString('latin1');
     const found = before[i];
-    const old = changed.get(name)?.score ?? (found && scoreOfSortKey(found));
-    last = wantedScore(old, score, options);
+    const old = changed.get(name)?.score ?? (found && decodeSortableScore(found));
+    last = resolveScore(old, score, options);
     if (last === undefined) continue;
-    if (old === undefined || (last !== old && options.has('ch'))) counted++;
+    if (old === undefined || (last !== old && options.has('ch'))) count++;
     if (last !== old) changed.set(name, { member, score: last });
   }
-  set.putAll([...changed.values()].map(stored));
-  return { counted, last };
+  set.putAll([...changed.values()].map(toPair));
+  return { count, last };
 }
 
 /** What the member's score becomes; undefined where the options refuse. */
-function wantedScore(
+function resolveScore(
   old: number | undefined,
   score: number,
-  options: ReadonlySet<Option>,
+  options: ReadonlySet<ZaddOption>,
 ): number | undefined {
   if (old === undefined) return options.has('xx') ? undefined : score;
   if (options.has('nx')) return undefined;
-  const wanted = options.has('incr') ? addScores(old, score) : score;
-  return (options.has('gt') && wanted <= old) || (options.has('lt') && wanted >= old) ? undefined : wanted;
+  const newScore = options.has('incr') ? addScores(old, score) : score;
+  return (options.has('gt') && newScore <= old) || (options.has('lt') && newScore >= old)
+    ? undefined
+    : newScore;
 }
 
 const zincrby = {
@@ -130,22 +136,22 @@ const zincrby = {
   level: 1,
   complexity: 'O(log(N)) where N is the number of elements in the sorted set.',
   arity: 4,
-  ...TRAITS,
-  keys: CHANGE_KEY,
+  ...COMMON,
+  keys: READ_UPDATE_KEY,
   validate(args: Args) {
     // Redis takes it for one of ZADD, and misses the score.
-    if (optionOf(args[2]) !== undefined) throw syntaxError();
+    if (parseOption(args[2]) !== undefined) throw syntaxError();
     scoreArgument(args[2]!);
   },
   write(txn, args) {
-    isThere(txn, args[1]!, 'zset');
-    const by = { member: args[3]!, score: scoreArgument(args[2]!) };
-    return scoreReply(addWith(txn.editSorted(args[1]!), [by], INCREMENT).last);
+    existsAs(txn, args[1]!, 'zset');
+    const increment = { member: args[3]!, score: scoreArgument(args[2]!) };
+    return scoreReply(addWithOptions(txn.editSorted(args[1]!), [increment], INCREMENT).last);
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 export function scoreReply(score: number | undefined): Reply {
   return score === undefined ? NULL : { kind: 'double', value: score };
 }
 
-export const zaddRows = [zadd, zincrby] as const;
+export const zaddCommands = [zadd, zincrby] as const;

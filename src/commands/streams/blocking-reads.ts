@@ -6,41 +6,41 @@
  */
 import type { Reply } from '../../resp/reply.js';
 import type { Stream, View } from '../../slot/model/txn.js';
-import { isWord } from '../core/arguments.js';
-import type { NowArguments, Waits } from '../core/blocking-spec.js';
+import { isKeyword } from '../core/arguments.js';
+import type { BlockingSpec, RelativeArgs } from '../core/blocking-spec.js';
 import type { Args } from '../core/key-specs.js';
-import { groupAt } from './group-rows.js';
+import { findGroup } from './group-rows.js';
 import { ID_MAX, idArgument, type StreamId } from './id.js';
-import { type ReadOptions, readOptions } from './read-options.js';
-import { beforeLastEntry, entriesBetween } from './storage-format.js';
+import { parseReadOptions, type ReadOptions } from './read-options.js';
+import { entriesBetween, idBeforeLastEntry } from './storage-format.js';
 
 /** A reader without COUNT takes all that there is. */
-const ALL = 2 ** 40;
+const UNLIMITED_COUNT = 2 ** 40;
 
 /** `$`: what comes from now on. */
-const lastIds: NowArguments = {
+const lastIdArgs: RelativeArgs = {
   keys(args) {
-    const { keys, after } = readOptions(args, 'xread');
-    return keys.filter((_, at) => isWord(after[at]!, '$'));
+    const { keys, after } = parseReadOptions(args, 'xread');
+    return keys.filter((_, at) => isKeyword(after[at]!, '$'));
   },
-  question: (key) => [Buffer.from('xinfo'), Buffer.from('stream'), key],
-  put(args, answers) {
-    const { keys, keysAt } = readOptions(args, 'xread');
-    const left = answers.values();
-    const put = [...args];
-    for (let at = keysAt + keys.length; at < args.length; at++)
-      if (isWord(args[at]!, '$')) put[at] = lastIdIn(left.next().value!);
-    return put;
+  queryCommand: (key) => [Buffer.from('xinfo'), Buffer.from('stream'), key],
+  substitute(args, replies) {
+    const { keys, keysIndex } = parseReadOptions(args, 'xread');
+    const replyIterator = replies.values();
+    const resolved = [...args];
+    for (let at = keysIndex + keys.length; at < args.length; at++)
+      if (isKeyword(args[at]!, '$')) resolved[at] = lastIdFromReply(replyIterator.next().value!);
+    return resolved;
   },
 };
 
 /** An error is that of a missing stream, or one that the command will meet itself. */
-function lastIdIn(reply: Reply): Buffer {
-  const found = reply.kind === 'map' ? reply.entries.find(([name]) => isNamed(name)) : undefined;
-  return found?.[1].kind === 'bulk' ? found[1].bytes : Buffer.from('0-0');
+function lastIdFromReply(reply: Reply): Buffer {
+  const field = reply.kind === 'map' ? reply.entries.find(([name]) => isLastIdField(name)) : undefined;
+  return field?.[1].kind === 'bulk' ? field[1].bytes : Buffer.from('0-0');
 }
 
-function isNamed(name: Reply): boolean {
+function isLastIdField(name: Reply): boolean {
   return name.kind === 'bulk' && name.bytes.toString() === 'last-generated-id';
 }
 
@@ -50,47 +50,47 @@ function countAfter(stream: Stream, last: StreamId): number {
   return to - from;
 }
 
-function forKeys(name: 'xread' | 'xreadgroup'): NonNullable<Waits['forKeys']> {
-  return (args, places) => {
-    const { keys, after, keysAt } = readOptions(args, name);
-    const own = (words: readonly Buffer[]): Buffer[] => places.map((place) => words[place]!);
-    return [...args.slice(0, keysAt), ...own(keys), ...own(after)];
+function forKeys(name: 'xread' | 'xreadgroup'): NonNullable<BlockingSpec['forKeys']> {
+  return (args, keyIndexes) => {
+    const { keys, after, keysIndex } = parseReadOptions(args, name);
+    const select = (values: readonly Buffer[]): Buffer[] => keyIndexes.map((keyIndex) => values[keyIndex]!);
+    return [...args.slice(0, keysIndex), ...select(keys), ...select(after)];
   };
 }
 
-export const readWaits: Waits = {
-  timeoutMs: (args) => readOptions(args, 'xread').blockMs,
-  queue: () => 'entries',
-  takes: () => 0,
-  stock(view, args, key) {
+export const readBlockingSpec: BlockingSpec = {
+  timeoutMs: (args) => parseReadOptions(args, 'xread').blockMs,
+  queueName: () => 'entries',
+  consumeCount: () => 0,
+  availableCount(view, args, key) {
     if (view.get(key)?.kind !== 'stream') return 0;
-    const { keys, after } = readOptions(args, 'xread');
-    const id = after[keys.findIndex((each) => each.equals(key))]!;
+    const { keys, after } = parseReadOptions(args, 'xread');
+    const id = after[keys.findIndex((candidate) => candidate.equals(key))]!;
     const stream = view.stream(key);
-    return countAfter(stream, isWord(id, '+') ? beforeLastEntry(stream) : idArgument(id));
+    return countAfter(stream, isKeyword(id, '+') ? idBeforeLastEntry(stream) : idArgument(id));
   },
-  now: lastIds,
+  relativeArgs: lastIdArgs,
   forKeys: forKeys('xread'),
 };
 
 /** A consumer that asks for entries it already has is answered at once, even if there are none. */
-function waitsForNew({ after }: ReadOptions): boolean {
-  return after.every((id) => isWord(id, '>'));
+function readsOnlyNew({ after }: ReadOptions): boolean {
+  return after.every((id) => isKeyword(id, '>'));
 }
 
-export const groupReadWaits: Waits = {
+export const groupReadBlockingSpec: BlockingSpec = {
   timeoutMs(args) {
-    const options = readOptions(args, 'xreadgroup');
-    return waitsForNew(options) ? options.blockMs : undefined;
+    const options = parseReadOptions(args, 'xreadgroup');
+    return readsOnlyNew(options) ? options.blockMs : undefined;
   },
-  queue: (args) => `group ${readOptions(args, 'xreadgroup').group!.name.toString('latin1')}`,
-  takes: (args) => Math.min(ALL, readOptions(args, 'xreadgroup').count),
-  stock(view: View, args: Args, key: Buffer) {
+  queueName: (args) => `group ${parseReadOptions(args, 'xreadgroup').group!.name.toString('latin1')}`,
+  consumeCount: (args) => Math.min(UNLIMITED_COUNT, parseReadOptions(args, 'xreadgroup').count),
+  availableCount(view: View, args: Args, key: Buffer) {
     const stream = view.get(key)?.kind === 'stream' ? view.stream(key) : undefined;
-    const group = stream && groupAt(stream, readOptions(args, 'xreadgroup').group!.name);
+    const group = stream && findGroup(stream, parseReadOptions(args, 'xreadgroup').group!.name);
     return group === undefined ? Number.POSITIVE_INFINITY : countAfter(stream!, group.lastId);
   },
   // Also for nothing: it tells the group that its consumer is there.
-  isDue: () => true,
+  isReady: () => true,
   forKeys: forKeys('xreadgroup'),
 };

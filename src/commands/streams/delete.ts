@@ -8,13 +8,13 @@
 
 import { array, integer, type Reply } from '../../resp/reply.js';
 import type { Txn } from '../../slot/model/txn.js';
-import { isThere } from '../collections/collection.js';
-import { integerArgument, isWord } from '../core/arguments.js';
-import { traits } from '../core/command-flags.js';
-import { type Args, CommandError, type WriteRow } from '../core/command-spec.js';
+import { existsAs } from '../collections/collection.js';
+import { integerArgument, isKeyword } from '../core/arguments.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import { type Args, CommandError, type WriteCommand } from '../core/command-spec.js';
 import { syntaxError } from '../core/errors.js';
 import { DELETE_KEY } from '../core/key-specs.js';
-import { type Group, groupsOf, PendingEdits } from './group-rows.js';
+import { type ConsumerGroup, listGroups, PendingEdits } from './group-rows.js';
 import { idArgument, type StreamId } from './id.js';
 import { entryKey } from './storage-format.js';
 import { deleteEntries } from './stream.js';
@@ -30,15 +30,15 @@ interface Options {
 }
 
 /** [KEEPREF | DELREF | ACKED] IDS COUNT ID ..., in any order. */
-function optionsFrom(first: number, args: Args): Options {
+function parseOptions(first: number, args: Args): Options {
   let ids: readonly StreamId[] | undefined;
   let mode: ReferenceMode | undefined;
   for (let at = first; at < args.length; at++) {
-    const word = args[at]!;
-    const given = REFERENCE_MODES.find((name) => isWord(word, name));
+    const keyword = args[at]!;
+    const given = REFERENCE_MODES.find((name) => isKeyword(keyword, name));
     if (given !== undefined && mode === undefined) mode = given;
-    else if (isWord(word, 'ids') && ids === undefined && at + 1 < args.length) {
-      ids = countedIds(args, at + 1);
+    else if (isKeyword(keyword, 'ids') && ids === undefined && at + 1 < args.length) {
+      ids = parseCountedIds(args, at + 1);
       at += 1 + ids.length;
     } else throw syntaxError();
   }
@@ -46,10 +46,10 @@ function optionsFrom(first: number, args: Args): Options {
   return { ids, mode: mode ?? 'keepref' };
 }
 
-function countedIds(args: Args, at: number): readonly StreamId[] {
-  const mistake = 'ERR Number of IDs must be a positive integer';
-  const count = Number(integerArgument(args[at]!, mistake));
-  if (count < 1) throw new CommandError(mistake);
+function parseCountedIds(args: Args, at: number): readonly StreamId[] {
+  const message = 'ERR Number of IDs must be a positive integer';
+  const count = Number(integerArgument(args[at]!, message));
+  if (count < 1) throw new CommandError(message);
   const ids = args.slice(at + 1, at + 1 + count);
   if (ids.length < count) {
     throw new CommandError('ERR The `numids` parameter must match the number of arguments');
@@ -57,70 +57,70 @@ function countedIds(args: Args, at: number): readonly StreamId[] {
   return ids.map((id) => idArgument(id));
 }
 
-interface GroupEdits extends Group {
+interface GroupEdits extends ConsumerGroup {
   readonly pending: PendingEdits;
 }
 
-/** `acking`: the group that is done with them; an entry that it doesn't have pending is left alone. */
-function run(txn: Txn, key: Buffer, { ids, mode }: Options, acking?: Buffer): Reply {
-  const nothing = array(ids.map(() => NO_ENTRY));
-  if (!isThere(txn, key, 'stream')) return nothing;
+/** `ackGroupName`: the group that is done with them; an entry that it doesn't have pending is left alone. */
+function deleteWithMode(txn: Txn, key: Buffer, { ids, mode }: Options, ackGroupName?: Buffer): Reply {
+  const notFoundReply = array(ids.map(() => NO_ENTRY));
+  if (!existsAs(txn, key, 'stream')) return notFoundReply;
   const stream = txn.editStream(key);
-  const groups = groupsOf(stream).map((group): GroupEdits => {
+  const groups = listGroups(stream).map((group): GroupEdits => {
     const pending = new PendingEdits(stream.rows, group.name);
     pending.load(ids);
     return { ...group, pending };
   });
-  const own = acking && groups.find(({ name }) => name.equals(acking));
-  if (acking !== undefined && own === undefined) return nothing;
+  const ackGroup = ackGroupName && groups.find(({ name }) => name.equals(ackGroupName));
+  if (ackGroupName !== undefined && ackGroup === undefined) return notFoundReply;
   const values = stream.rows.getAll(ids.map(entryKey));
-  const there = new Set(ids.filter((_, i) => values[i] !== undefined));
-  const going: StreamId[] = [];
+  const existing = new Set(ids.filter((_, i) => values[i] !== undefined));
+  const toDelete: StreamId[] = [];
   const replies = ids.map((id) => {
-    if (own !== undefined && own.pending.get(id) === undefined) return NO_ENTRY;
-    own?.pending.set(id, undefined);
+    if (ackGroup !== undefined && ackGroup.pending.get(id) === undefined) return NO_ENTRY;
+    ackGroup?.pending.set(id, undefined);
     if (mode === 'delref') for (const { pending } of groups) pending.set(id, undefined);
-    const isKnown = there.has(id) || own !== undefined;
-    if (mode === 'acked' && groups.some((group) => isOwed(group, id)))
+    const isKnown = existing.has(id) || ackGroup !== undefined;
+    if (mode === 'acked' && groups.some((group) => isUnacknowledged(group, id)))
       return isKnown ? STILL_PENDING : NO_ENTRY;
-    if (there.delete(id)) going.push(id);
+    if (existing.delete(id)) toDelete.push(id);
     return isKnown ? DONE : NO_ENTRY;
   });
   stream.write(groups.flatMap(({ pending }) => pending.changes()));
-  deleteEntries(txn, key, going);
+  deleteEntries(txn, key, toDelete);
   return array(replies);
 }
 
 /** Not read yet, or not acknowledged. */
-function isOwed({ lastId, pending }: GroupEdits, id: StreamId): boolean {
+function isUnacknowledged({ lastId, pending }: GroupEdits, id: StreamId): boolean {
   return lastId < id || pending.get(id) !== undefined;
 }
 
-const SHARED = {
+const COMMON = {
   since: '8.2.0',
   level: 2,
   group: 'stream',
   complexity: 'O(log(N)) for each entry and each group of the stream.',
-  ...traits('stream', ['write', 'fast']),
+  ...flagsAndCategories('stream', ['write', 'fast']),
   keys: DELETE_KEY,
 } as const;
 
 const xdelex = {
-  ...SHARED,
+  ...COMMON,
   name: 'xdelex',
   summary: 'Removes entries from a stream, with regard to the groups that have them pending.',
   arity: -5,
-  validate: (args: Args) => void optionsFrom(2, args),
-  write: (txn, args) => run(txn, args[1]!, optionsFrom(2, args)),
-} as const satisfies WriteRow;
+  validate: (args: Args) => void parseOptions(2, args),
+  write: (txn, args) => deleteWithMode(txn, args[1]!, parseOptions(2, args)),
+} as const satisfies WriteCommand;
 
 const xackdel = {
-  ...SHARED,
+  ...COMMON,
   name: 'xackdel',
   summary: 'Acknowledges entries for a group, and removes them from the stream.',
   arity: -6,
-  validate: (args: Args) => void optionsFrom(3, args),
-  write: (txn, args) => run(txn, args[1]!, optionsFrom(3, args), args[2]!),
-} as const satisfies WriteRow;
+  validate: (args: Args) => void parseOptions(3, args),
+  write: (txn, args) => deleteWithMode(txn, args[1]!, parseOptions(3, args), args[2]!),
+} as const satisfies WriteCommand;
 
-export const streamDeleteRows = [xdelex, xackdel] as const;
+export const streamDeleteCommands = [xdelex, xackdel] as const;

@@ -12,26 +12,26 @@
  */
 import { STREAMS_8_LEVEL } from '../../cluster/features.js';
 import type { Change, Ordered, Pair, Stream, Txn } from '../../slot/model/txn.js';
-import { within } from '../collections/collection.js';
+import { elementsInRange } from '../collections/collection.js';
 import { INT64_MAX } from '../core/arguments.js';
 import { ALL_IDS, ID_BYTES, ID_MAX, type IdRange, readId, type StreamId, writeId } from './id.js';
-import { idOfRow, type RowRange } from './storage-format.js';
+import { type RowRange, rowEntryId } from './storage-format.js';
 
 const GROUP = 1;
 const CONSUMER = 2;
 const PENDING = 3;
 const OWNED = 4;
-const NOTHING = Buffer.alloc(0);
+const EMPTY = Buffer.alloc(0);
 
-export interface Group {
+export interface ConsumerGroup {
   readonly name: Buffer;
   /** The last id that was handed out. */
   readonly lastId: StreamId;
-  /** How many entries up to there were ever added; `UNKNOWN` where nobody can tell. */
+  /** How many entries up to there were ever added; `UNKNOWN_ENTRIES_READ` where nobody can tell. */
   readonly entriesRead: bigint;
 }
 
-export const UNKNOWN = -1n;
+export const UNKNOWN_ENTRIES_READ = -1n;
 
 export interface Consumer {
   readonly name: Buffer;
@@ -42,7 +42,7 @@ export interface Consumer {
 }
 
 /** An entry that was delivered and not acknowledged. */
-export interface Pending {
+export interface PendingState {
   readonly consumer: Buffer;
   readonly deliveredMs: number;
   readonly deliveries: bigint;
@@ -50,30 +50,30 @@ export interface Pending {
 
 const RELEASED_MS = -1;
 
-export function releasedEntry(deliveries: bigint): Pending {
-  return { consumer: NOTHING, deliveredMs: RELEASED_MS, deliveries };
+export function releasedEntry(deliveries: bigint): PendingState {
+  return { consumer: EMPTY, deliveredMs: RELEASED_MS, deliveries };
 }
 
-export function isReleased({ deliveredMs }: Pending): boolean {
+export function isReleased({ deliveredMs }: PendingState): boolean {
   return deliveredMs === RELEASED_MS;
 }
 
 /** A released entry counts as idle for ever. */
-export function hasIdled(pending: Pending, minIdleMs: number, nowMs: number): boolean {
+export function hasIdled(pending: PendingState, minIdleMs: number, nowMs: number): boolean {
   return isReleased(pending) || nowMs - pending.deliveredMs >= minIdleMs;
 }
 
 /** The delivery count after one more delivery. It stays at the maximum, which is how XNACK FATAL marks an entry. */
-export function countDelivery(deliveries: bigint, rules: number): bigint {
-  return deliveries === INT64_MAX && rules >= STREAMS_8_LEVEL ? deliveries : deliveries + 1n;
+export function countDelivery(deliveries: bigint, featureLevel: number): bigint {
+  return deliveries === INT64_MAX && featureLevel >= STREAMS_8_LEVEL ? deliveries : deliveries + 1n;
 }
 
-export function groupAt({ rows }: Stream, name: Buffer): Group | undefined {
+export function findGroup({ rows }: Stream, name: Buffer): ConsumerGroup | undefined {
   const value = rows.get(groupKey(name));
-  return value && groupOf({ key: groupKey(name), value });
+  return value && decodeGroup({ key: groupKey(name), value });
 }
 
-export function groupRow({ name, lastId, entriesRead }: Group): Change {
+export function groupRow({ name, lastId, entriesRead }: ConsumerGroup): Change {
   const value = Buffer.allocUnsafe(ID_BYTES + 8);
   writeId(value, lastId, 0);
   // A stream's own count may be set beyond 63 bits, where Redis' goes round, too.
@@ -81,15 +81,15 @@ export function groupRow({ name, lastId, entriesRead }: Group): Change {
   return { key: groupKey(name), value };
 }
 
-export function groupsOf(stream: Stream): readonly Group[] {
-  return rowsUnder(stream, Buffer.of(GROUP)).map(groupOf);
+export function listGroups(stream: Stream): readonly ConsumerGroup[] {
+  return rowsWithPrefix(stream, Buffer.of(GROUP)).map(decodeGroup);
 }
 
 export function groupCount(stream: Stream): number {
-  return countOf(rangeUnder(stream.rows, Buffer.of(GROUP)));
+  return rangeLength(prefixRange(stream.rows, Buffer.of(GROUP)));
 }
 
-function groupOf({ key, value }: Pair): Group {
+function decodeGroup({ key, value }: Pair): ConsumerGroup {
   return {
     name: key.subarray(1),
     lastId: readId(value, 0),
@@ -97,14 +97,20 @@ function groupOf({ key, value }: Pair): Group {
   };
 }
 
-export function consumerAt({ rows }: Stream, group: Buffer, name: Buffer): Consumer | undefined {
+export function findConsumer({ rows }: Stream, group: Buffer, name: Buffer): Consumer | undefined {
   const value = rows.get(consumerKey(group, name));
-  return value && consumerOf(name, value);
+  return value && decodeConsumer(name, value);
 }
 
 /** To be called before a command makes consumer `name` in passing: subscribers hear of it. */
-export function tellIfNew(txn: Txn, key: Buffer, stream: Stream, group: Buffer, name: Buffer): void {
-  if (consumerAt(stream, group, name) === undefined)
+export function notifyIfNewConsumer(
+  txn: Txn,
+  key: Buffer,
+  stream: Stream,
+  group: Buffer,
+  name: Buffer,
+): void {
+  if (findConsumer(stream, group, name) === undefined)
     txn.publish({ eventClass: 't', event: 'xgroup-createconsumer', key });
 }
 
@@ -115,31 +121,33 @@ export function consumerRow(group: Buffer, { name, seenMs, activeMs }: Consumer)
   return { key: consumerKey(group, name), value };
 }
 
-export function consumersOf(stream: Stream, group: Buffer): readonly Consumer[] {
-  const prefix = keyOf(CONSUMER, [group]);
-  return rowsUnder(stream, prefix).map(({ key, value }) => consumerOf(key.subarray(prefix.length), value));
+export function listConsumers(stream: Stream, group: Buffer): readonly Consumer[] {
+  const prefix = encodeRowKey(CONSUMER, [group]);
+  return rowsWithPrefix(stream, prefix).map(({ key, value }) =>
+    decodeConsumer(key.subarray(prefix.length), value),
+  );
 }
 
 export function consumerCount({ rows }: Stream, group: Buffer): number {
-  return countOf(rangeUnder(rows, keyOf(CONSUMER, [group])));
+  return rangeLength(prefixRange(rows, encodeRowKey(CONSUMER, [group])));
 }
 
-function consumerOf(name: Buffer, value: Buffer): Consumer {
+function decodeConsumer(name: Buffer, value: Buffer): Consumer {
   const activeMs = Number(value.readBigInt64BE(8));
   return { name, seenMs: Number(value.readBigInt64BE(0)), activeMs: activeMs < 0 ? undefined : activeMs };
 }
 
 /** In the order of ids. */
 export function pendingRange({ rows }: Stream, group: Buffer, ids = ALL_IDS): RowRange {
-  return rangeOfIds(rows, keyOf(PENDING, [group]), ids);
+  return rangeOfIds(rows, encodeRowKey(PENDING, [group]), ids);
 }
 
 /** The same of one consumer. */
 export function ownedRange({ rows }: Stream, group: Buffer, consumer: Buffer, ids = ALL_IDS): RowRange {
-  return rangeOfIds(rows, keyOf(OWNED, [group, consumer]), ids);
+  return rangeOfIds(rows, encodeRowKey(OWNED, [group, consumer]), ids);
 }
 
-export interface PendingEntry extends Pending {
+export interface PendingEntry extends PendingState {
   readonly id: StreamId;
 }
 
@@ -149,26 +157,28 @@ export function* pendingEntries(
   group: Buffer,
   consumer: Buffer | undefined,
   ids: IdRange,
-  atOnce: number,
+  batchSize: number,
 ): Iterable<PendingEntry> {
   const { rows } = stream;
-  const isOfAll = consumer === undefined;
-  const { from, to } = isOfAll ? pendingRange(stream, group, ids) : ownedRange(stream, group, consumer, ids);
-  for (let at = from; at < to; at += atOnce) {
-    const some = [...within(rows, { from: at, to: Math.min(to, at + atOnce) })];
-    const found = some.map(idOfRow);
-    const values = isOfAll
-      ? some.map(({ value }) => value)
-      : rows.getAll(found.map((id) => keyOf(PENDING, [group], id)));
-    for (let i = 0; i < found.length; i++) yield { id: found[i]!, ...pendingOf(values[i]!) };
+  const isAllConsumers = consumer === undefined;
+  const { from, to } = isAllConsumers
+    ? pendingRange(stream, group, ids)
+    : ownedRange(stream, group, consumer, ids);
+  for (let at = from; at < to; at += batchSize) {
+    const batch = [...elementsInRange(rows, { from: at, to: Math.min(to, at + batchSize) })];
+    const batchIds = batch.map(rowEntryId);
+    const values = isAllConsumers
+      ? batch.map(({ value }) => value)
+      : rows.getAll(batchIds.map((id) => encodeRowKey(PENDING, [group], id)));
+    for (let i = 0; i < batchIds.length; i++) yield { id: batchIds[i]!, ...decodePending(values[i]!) };
   }
 }
 
-export function countOf({ from, to }: RowRange): number {
+export function rangeLength({ from, to }: RowRange): number {
   return to - from;
 }
 
-function pendingOf(value: Buffer): Pending {
+function decodePending(value: Buffer): PendingState {
   return {
     deliveredMs: Number(value.readBigInt64BE(0)),
     deliveries: value.readBigInt64BE(8),
@@ -176,7 +186,7 @@ function pendingOf(value: Buffer): Pending {
   };
 }
 
-function pendingValue({ consumer, deliveredMs, deliveries }: Pending): Buffer {
+function encodePending({ consumer, deliveredMs, deliveries }: PendingState): Buffer {
   const value = Buffer.allocUnsafe(16 + consumer.length);
   value.writeBigInt64BE(BigInt(deliveredMs), 0);
   value.writeBigInt64BE(deliveries, 8);
@@ -185,8 +195,8 @@ function pendingValue({ consumer, deliveredMs, deliveries }: Pending): Buffer {
 }
 
 /** All rows of a group, or of its consumer, that aren't named by an id: what goes with them. */
-export function rowsOfGroup({ rows }: Stream, group: Buffer): readonly RowRange[] {
-  return [CONSUMER, PENDING, OWNED].map((part) => rangeUnder(rows, keyOf(part, [group])));
+export function groupRowRanges({ rows }: Stream, group: Buffer): readonly RowRange[] {
+  return [CONSUMER, PENDING, OWNED].map((rowKind) => prefixRange(rows, encodeRowKey(rowKind, [group])));
 }
 
 export function groupKey(name: Buffer): Buffer {
@@ -194,14 +204,14 @@ export function groupKey(name: Buffer): Buffer {
 }
 
 export function consumerKey(group: Buffer, name: Buffer): Buffer {
-  return Buffer.concat([keyOf(CONSUMER, [group]), name]);
+  return Buffer.concat([encodeRowKey(CONSUMER, [group]), name]);
 }
 
 /** Names with their lengths before them: so none is the beginning of another. */
-export function keyOf(part: number, names: readonly Buffer[], id?: StreamId): Buffer {
+export function encodeRowKey(rowKind: number, names: readonly Buffer[], id?: StreamId): Buffer {
   const nameBytes = names.reduce((sum, name) => sum + 4 + name.length, 0);
   const key = Buffer.allocUnsafe(1 + nameBytes + (id === undefined ? 0 : ID_BYTES));
-  let at = key.writeUInt8(part, 0);
+  let at = key.writeUInt8(rowKind, 0);
   for (const name of names) {
     at = key.writeUInt32BE(name.length, at);
     at += name.copy(key, at);
@@ -210,13 +220,13 @@ export function keyOf(part: number, names: readonly Buffer[], id?: StreamId): Bu
   return key;
 }
 
-function rowsUnder({ rows }: Stream, prefix: Buffer): Pair[] {
-  const range = rangeUnder(rows, prefix);
-  return countOf(range) === 0 ? [] : [...rows.from(range.from, 'up', countOf(range))];
+function rowsWithPrefix({ rows }: Stream, prefix: Buffer): Pair[] {
+  const range = prefixRange(rows, prefix);
+  return rangeLength(range) === 0 ? [] : [...rows.iterateFrom(range.from, 'up', rangeLength(range))];
 }
 
-export function rangeUnder(rows: Ordered, prefix: Buffer): RowRange {
-  return { from: rows.below(prefix), to: rows.below(afterAll(prefix)) };
+export function prefixRange(rows: Ordered, prefix: Buffer): RowRange {
+  return { from: rows.countBelow(prefix), to: rows.countBelow(prefixEnd(prefix)) };
 }
 
 function rangeOfIds(rows: Ordered, prefix: Buffer, { from, to }: IdRange): RowRange {
@@ -227,13 +237,13 @@ function rangeOfIds(rows: Ordered, prefix: Buffer, { from, to }: IdRange): RowRa
     return key;
   };
   return {
-    from: rows.below(withId(from)),
-    to: rows.below(to === ID_MAX ? afterAll(prefix) : withId(to + 1n)),
+    from: rows.countBelow(withId(from)),
+    to: rows.countBelow(to === ID_MAX ? prefixEnd(prefix) : withId(to + 1n)),
   };
 }
 
 /** The lowest key above all that begin so. The first byte, a part's number, is never the highest. */
-function afterAll(prefix: Buffer): Buffer {
+function prefixEnd(prefix: Buffer): Buffer {
   let last = prefix.length - 1;
   while (prefix[last] === 0xff) last--;
   const end = Buffer.from(prefix.subarray(0, last + 1));
@@ -243,8 +253,8 @@ function afterAll(prefix: Buffer): Buffer {
 
 /** What becomes of a group's pending entries in one command, written at its end in one pass. */
 export class PendingEdits {
-  private readonly before = new Map<StreamId, Pending | undefined>();
-  private readonly after = new Map<StreamId, Pending | undefined>();
+  private readonly before = new Map<StreamId, PendingState | undefined>();
+  private readonly after = new Map<StreamId, PendingState | undefined>();
 
   constructor(
     private readonly rows: Ordered,
@@ -253,40 +263,44 @@ export class PendingEdits {
 
   /** To be told of all ids before they are asked for. */
   load(ids: readonly StreamId[]): void {
-    const unknown = [...new Set(ids)].filter((id) => !this.before.has(id));
-    const values = this.rows.getAll(unknown.map((id) => keyOf(PENDING, [this.group], id)));
-    unknown.forEach((id, i) => {
+    const unloaded = [...new Set(ids)].filter((id) => !this.before.has(id));
+    const values = this.rows.getAll(unloaded.map((id) => encodeRowKey(PENDING, [this.group], id)));
+    unloaded.forEach((id, i) => {
       const value = values[i];
-      const pending = value && pendingOf(value);
+      const pending = value && decodePending(value);
       this.before.set(id, pending);
       this.after.set(id, pending);
     });
   }
 
-  get(id: StreamId): Pending | undefined {
+  get(id: StreamId): PendingState | undefined {
     return this.after.get(id);
   }
 
-  set(id: StreamId, pending: Pending | undefined): void {
+  set(id: StreamId, pending: PendingState | undefined): void {
     this.after.set(id, pending);
   }
 
   changes(): Change[] {
-    return [...this.after].flatMap(([id, after]) => this.changesOf(id, this.before.get(id), after));
+    return [...this.after].flatMap(([id, after]) => this.changesForEntry(id, this.before.get(id), after));
   }
 
-  private changesOf(id: StreamId, before: Pending | undefined, after: Pending | undefined): Change[] {
+  private changesForEntry(
+    id: StreamId,
+    before: PendingState | undefined,
+    after: PendingState | undefined,
+  ): Change[] {
     if (before === after) return [];
     const changes: Change[] = [
-      { key: keyOf(PENDING, [this.group], id), value: after && pendingValue(after) },
+      { key: encodeRowKey(PENDING, [this.group], id), value: after && encodePending(after) },
     ];
-    const [oldOwner, newOwner] = [before, after].map((one) =>
-      !one || isReleased(one) ? undefined : one.consumer,
+    const [oldOwner, newOwner] = [before, after].map((state) =>
+      !state || isReleased(state) ? undefined : state.consumer,
     );
     if (oldOwner !== undefined && newOwner?.equals(oldOwner)) return changes;
-    const owned = (consumer: Buffer): Buffer => keyOf(OWNED, [this.group, consumer], id);
+    const owned = (consumer: Buffer): Buffer => encodeRowKey(OWNED, [this.group, consumer], id);
     if (oldOwner !== undefined) changes.push({ key: owned(oldOwner), value: undefined });
-    if (newOwner !== undefined) changes.push({ key: owned(newOwner), value: NOTHING });
+    if (newOwner !== undefined) changes.push({ key: owned(newOwner), value: EMPTY });
     return changes;
   }
 }

@@ -4,188 +4,202 @@
 
 import { error, integer, OK } from '../../resp/reply.js';
 import type { EditableStream, Txn } from '../../slot/model/txn.js';
-import { isThere } from '../collections/collection.js';
-import { integerArgument, isWord } from '../core/arguments.js';
-import { traits } from '../core/command-flags.js';
-import { type Args, CommandError, type LocalRow, type WriteRow } from '../core/command-spec.js';
-import { quoted, SYNTAX_ERROR } from '../core/errors.js';
+import { existsAs } from '../collections/collection.js';
+import { integerArgument, isKeyword } from '../core/arguments.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import { type Args, CommandError, type LocalCommand, type WriteCommand } from '../core/command-spec.js';
+import { quoteArg, SYNTAX_ERROR } from '../core/errors.js';
 import { keyAt, keys, UPDATE_KEY } from '../core/key-specs.js';
 import { helpReply } from '../core/text-replies.js';
-import { limitRead } from './group-lag.js';
+import { clampEntriesRead } from './group-lag.js';
 import {
-  consumerAt,
   consumerKey,
   consumerRow,
-  countOf,
-  groupAt,
+  findConsumer,
+  findGroup,
   groupKey,
   groupRow,
+  groupRowRanges,
   ownedRange,
   PendingEdits,
-  rowsOfGroup,
-  UNKNOWN,
+  rangeLength,
+  UNKNOWN_ENTRIES_READ,
 } from './group-rows.js';
-import { edgeArgument, idArgument } from './id.js';
-import { encodeHead, headOf, idOfRow, NEW_HEAD } from './storage-format.js';
+import { boundArgument, idArgument } from './id.js';
+import { EMPTY_STREAM_HEADER, encodeStreamHeader, readStreamHeader, rowEntryId } from './storage-format.js';
 
 /** What Redis says to a subcommand whose arguments make no sense. */
 export function subcommandError(args: Args): CommandError {
-  const [container, name] = [args[0]!.toString('latin1').toUpperCase(), quoted(args[1]!)];
+  const [container, name] = [args[0]!.toString('latin1').toUpperCase(), quoteArg(args[1]!)];
   return new CommandError(
     `ERR unknown subcommand or wrong number of arguments for '${name}'. Try ${container} HELP.`,
   );
 }
 
-export function noGroupForKey(group: Buffer, key: Buffer): CommandError {
-  return new CommandError(`NOGROUP No such consumer group '${quoted(group)}' for key name '${quoted(key)}'`);
+export function noGroupForKeyError(group: Buffer, key: Buffer): CommandError {
+  return new CommandError(
+    `NOGROUP No such consumer group '${quoteArg(group)}' for key name '${quoteArg(key)}'`,
+  );
 }
 
 const NO_KEY =
   'ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM option to create an empty stream automatically.';
 
-function streamOf(txn: Txn, key: Buffer): EditableStream {
-  if (!isThere(txn, key, 'stream')) throw new CommandError(NO_KEY);
+function editExistingStream(txn: Txn, key: Buffer): EditableStream {
+  if (!existsAs(txn, key, 'stream')) throw new CommandError(NO_KEY);
   return txn.editStream(key);
 }
 
 /** The stream of a group, which must exist. */
-function streamWith(txn: Txn, key: Buffer, group: Buffer): EditableStream {
-  const stream = streamOf(txn, key);
-  if (groupAt(stream, group) === undefined) throw noGroupForKey(group, key);
+function editStreamWithGroup(txn: Txn, key: Buffer, group: Buffer): EditableStream {
+  const stream = editExistingStream(txn, key);
+  if (findGroup(stream, group) === undefined) throw noGroupForKeyError(group, key);
   return stream;
 }
 
 interface GroupOptions {
-  readonly makesStream: boolean;
+  readonly createsStream: boolean;
   readonly entriesRead: bigint;
 }
 
-function groupOptions(args: Args, mayMake: boolean): GroupOptions {
-  let options: GroupOptions = { makesStream: false, entriesRead: UNKNOWN };
+function parseGroupOptions(args: Args, allowsMkstream: boolean): GroupOptions {
+  let options: GroupOptions = { createsStream: false, entriesRead: UNKNOWN_ENTRIES_READ };
   for (let at = 5; at < args.length; at++) {
-    if (mayMake && isWord(args[at]!, 'mkstream')) options = { ...options, makesStream: true };
-    else if (isWord(args[at]!, 'entriesread') && at + 1 < args.length) {
+    if (allowsMkstream && isKeyword(args[at]!, 'mkstream')) options = { ...options, createsStream: true };
+    else if (isKeyword(args[at]!, 'entriesread') && at + 1 < args.length) {
       const entriesRead = BigInt(integerArgument(args[++at]!));
-      if (entriesRead < UNKNOWN) throw new CommandError('ERR value for ENTRIESREAD must be positive or -1');
+      if (entriesRead < UNKNOWN_ENTRIES_READ)
+        throw new CommandError('ERR value for ENTRIESREAD must be positive or -1');
       options = { ...options, entriesRead };
     } else throw subcommandError(args);
   }
   return options;
 }
 
-const SHARED = { group: 'stream', since: '5.0.0', complexity: 'O(log(N))' } as const;
+const COMMON = { group: 'stream', since: '5.0.0', complexity: 'O(log(N))' } as const;
 
 const create = {
-  ...SHARED,
+  ...COMMON,
   name: 'xgroup|create',
   summary: 'Creates a consumer group.',
   level: 2,
   arity: -5,
-  ...traits('stream', ['write', 'denyoom']),
+  ...flagsAndCategories('stream', ['write', 'denyoom']),
   keys: keys(keyAt(2, 'RW', 'insert')),
-  validate: (args: Args) => void groupOptions(args, true),
-  write(txn, args, { rules }) {
+  validate: (args: Args) => void parseGroupOptions(args, true),
+  write(txn, args, { featureLevel }) {
     const [, , key, name, start] = args as [Buffer, Buffer, Buffer, Buffer, Buffer];
-    const { makesStream, entriesRead } = groupOptions(args, true);
-    const isNew = !isThere(txn, key, 'stream');
-    if (isNew && !makesStream) throw new CommandError(NO_KEY);
+    const { createsStream, entriesRead } = parseGroupOptions(args, true);
+    const isNew = !existsAs(txn, key, 'stream');
+    if (isNew && !createsStream) throw new CommandError(NO_KEY);
     const stream = txn.editStream(key);
-    const lastId = isWord(start, '$') ? headOf(stream).lastId : idArgument(start);
-    if (groupAt(stream, name) !== undefined) {
+    const lastId = isKeyword(start, '$') ? readStreamHeader(stream).lastId : idArgument(start);
+    if (findGroup(stream, name) !== undefined) {
       throw new CommandError('BUSYGROUP Consumer Group name already exists');
     }
-    const group = { name, lastId, entriesRead: limitRead(headOf(stream), entriesRead, rules) };
-    stream.write([groupRow(group)], isNew ? encodeHead(NEW_HEAD) : undefined);
+    const group = {
+      name,
+      lastId,
+      entriesRead: clampEntriesRead(readStreamHeader(stream), entriesRead, featureLevel),
+    };
+    stream.write([groupRow(group)], isNew ? encodeStreamHeader(EMPTY_STREAM_HEADER) : undefined);
     return OK;
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 const setId = {
-  ...SHARED,
+  ...COMMON,
   name: 'xgroup|setid',
   summary: 'Sets the last-delivered ID of a consumer group.',
   level: 2,
   arity: -5,
-  ...traits('stream', ['write']),
+  ...flagsAndCategories('stream', ['write']),
   keys: keys(keyAt(2, 'RW', 'update')),
-  validate: (args: Args) => void groupOptions(args, false),
-  write(txn, args, { rules }) {
+  validate: (args: Args) => void parseGroupOptions(args, false),
+  write(txn, args, { featureLevel }) {
     const [, , key, name, start] = args as [Buffer, Buffer, Buffer, Buffer, Buffer];
-    const { entriesRead } = groupOptions(args, false);
-    const stream = streamWith(txn, key, name);
-    const lastId = isWord(start, '$') ? headOf(stream).lastId : edgeArgument(start, 0n);
-    stream.write([groupRow({ name, lastId, entriesRead: limitRead(headOf(stream), entriesRead, rules) })]);
+    const { entriesRead } = parseGroupOptions(args, false);
+    const stream = editStreamWithGroup(txn, key, name);
+    const lastId = isKeyword(start, '$') ? readStreamHeader(stream).lastId : boundArgument(start, 0n);
+    stream.write([
+      groupRow({
+        name,
+        lastId,
+        entriesRead: clampEntriesRead(readStreamHeader(stream), entriesRead, featureLevel),
+      }),
+    ]);
     return OK;
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 const destroy = {
-  ...SHARED,
+  ...COMMON,
   name: 'xgroup|destroy',
   summary: 'Destroys a consumer group.',
   level: 2,
   complexity: "O(N) where N is the number of entries in the group's pending entries list (PEL).",
   arity: 4,
-  ...traits('stream', ['write']),
+  ...flagsAndCategories('stream', ['write']),
   keys: keys(keyAt(2, 'RW', 'delete')),
   write(txn, args) {
-    const stream = streamOf(txn, args[2]!);
-    if (groupAt(stream, args[3]!) === undefined) return integer(0);
+    const stream = editExistingStream(txn, args[2]!);
+    if (findGroup(stream, args[3]!) === undefined) return integer(0);
     // From the last on, so that the ranks of the others stay what they are.
-    for (const { from, to } of rowsOfGroup(stream, args[3]!).toReversed()) stream.deleteRange(from, to);
+    for (const { from, to } of groupRowRanges(stream, args[3]!).toReversed()) stream.deleteRange(from, to);
     stream.write([{ key: groupKey(args[3]!), value: undefined }]);
     return integer(1);
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 const createConsumer = {
-  ...SHARED,
+  ...COMMON,
   name: 'xgroup|createconsumer',
   summary: 'Creates a consumer in a consumer group.',
   since: '6.2.0',
   level: 2,
   arity: 5,
-  ...traits('stream', ['write', 'denyoom']),
+  ...flagsAndCategories('stream', ['write', 'denyoom']),
   keys: keys(keyAt(2, 'RW', 'insert')),
   write(txn, args, { nowMs }) {
     const [, , key, group, name] = args as [Buffer, Buffer, Buffer, Buffer, Buffer];
-    const stream = streamWith(txn, key, group);
-    if (consumerAt(stream, group, name) !== undefined) return integer(0);
+    const stream = editStreamWithGroup(txn, key, group);
+    if (findConsumer(stream, group, name) !== undefined) return integer(0);
     stream.write([consumerRow(group, { name, seenMs: nowMs, activeMs: undefined })]);
     return integer(1);
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 const deleteConsumer = {
-  ...SHARED,
+  ...COMMON,
   name: 'xgroup|delconsumer',
   summary: 'Deletes a consumer from a consumer group.',
   level: 2,
   complexity: 'O(N*log(M)) where N is the number of entries that it has not acknowledged.',
   arity: 5,
-  ...traits('stream', ['write']),
+  ...flagsAndCategories('stream', ['write']),
   keys: keys(keyAt(2, 'RW', 'delete')),
   write(txn, args) {
     const [, , key, group, name] = args as [Buffer, Buffer, Buffer, Buffer, Buffer];
-    const stream = streamWith(txn, key, group);
+    const stream = editStreamWithGroup(txn, key, group);
     const owned = ownedRange(stream, group, name);
-    const held = countOf(owned);
-    const ids = held === 0 ? [] : [...stream.rows.from(owned.from, 'up', held)].map(idOfRow);
+    const ownedCount = rangeLength(owned);
+    const ids =
+      ownedCount === 0 ? [] : [...stream.rows.iterateFrom(owned.from, 'up', ownedCount)].map(rowEntryId);
     const edits = new PendingEdits(stream.rows, group);
     edits.load(ids);
     for (const id of ids) edits.set(id, undefined);
     stream.write([...edits.changes(), { key: consumerKey(group, name), value: undefined }]);
-    return integer(held);
+    return integer(ownedCount);
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 const help = {
-  ...SHARED,
+  ...COMMON,
   name: 'xgroup|help',
   summary: 'Returns helpful text about the different subcommands.',
   complexity: 'O(1)',
   arity: 2,
-  ...traits('stream', ['loading', 'stale']),
+  ...flagsAndCategories('stream', ['loading', 'stale']),
   local: () =>
     helpReply('xgroup', [
       'CREATE <key> <group> <id|$> [MKSTREAM] [ENTRIESREAD <count>]',
@@ -199,42 +213,42 @@ const help = {
       'SETID <key> <group> <id|$> [ENTRIESREAD <count>]',
       '    Let the group go on after <id>.',
     ]),
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
 const xgroup = {
-  ...SHARED,
+  ...COMMON,
   name: 'xgroup',
   summary: 'A container for consumer groups commands.',
   complexity: 'Depends on subcommand.',
   arity: -2,
-  ...traits([], []),
+  ...flagsAndCategories([], []),
   subcommands: [create, createConsumer, deleteConsumer, destroy, help, setId],
   local: () => error(SYNTAX_ERROR),
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
 const xack = {
-  ...SHARED,
+  ...COMMON,
   name: 'xack',
   summary:
     'Returns the number of messages that were successfully acknowledged by the consumer group member of a stream.',
   level: 2,
   complexity: 'O(log(N)) for each message ID processed.',
   arity: -4,
-  ...traits('stream', ['write', 'fast']),
+  ...flagsAndCategories('stream', ['write', 'fast']),
   keys: UPDATE_KEY,
   write(txn, args) {
     const [, key, group] = args as [Buffer, Buffer, Buffer];
-    if (!isThere(txn, key, 'stream')) return integer(0);
+    if (!existsAs(txn, key, 'stream')) return integer(0);
     const stream = txn.editStream(key);
-    if (groupAt(stream, group) === undefined) return integer(0);
+    if (findGroup(stream, group) === undefined) return integer(0);
     const ids = args.slice(3).map((bytes) => idArgument(bytes));
     const edits = new PendingEdits(stream.rows, group);
     edits.load(ids);
-    const known = [...new Set(ids)].filter((id) => edits.get(id) !== undefined);
-    for (const id of known) edits.set(id, undefined);
+    const pendingIds = [...new Set(ids)].filter((id) => edits.get(id) !== undefined);
+    for (const id of pendingIds) edits.set(id, undefined);
     stream.write(edits.changes());
-    return integer(known.length);
+    return integer(pendingIds.length);
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
-export const streamGroupRows = [xgroup, xack] as const;
+export const streamGroupCommands = [xgroup, xack] as const;

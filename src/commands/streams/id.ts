@@ -10,29 +10,29 @@ export const SEQUENCE_MAX = 2n ** HALF_BITS - 1n;
 export const ID_MAX = 2n ** (2n * HALF_BITS) - 1n;
 export const ID_BYTES = 16;
 
-export function idOf(ms: bigint, sequence: bigint): StreamId {
+export function createId(ms: bigint, sequence: bigint): StreamId {
   return (ms << HALF_BITS) | sequence;
 }
 
-export function msOf(id: StreamId): bigint {
+export function idMs(id: StreamId): bigint {
   return id >> HALF_BITS;
 }
 
-export function sequenceOf(id: StreamId): bigint {
+export function idSequence(id: StreamId): bigint {
   return id & SEQUENCE_MAX;
 }
 
-export function idText(id: StreamId): string {
-  return `${msOf(id)}-${sequenceOf(id)}`;
+export function formatId(id: StreamId): string {
+  return `${idMs(id)}-${idSequence(id)}`;
 }
 
 export function writeId(out: Buffer, id: StreamId, at: number): void {
-  out.writeBigUInt64BE(msOf(id), at);
-  out.writeBigUInt64BE(sequenceOf(id), at + 8);
+  out.writeBigUInt64BE(idMs(id), at);
+  out.writeBigUInt64BE(idSequence(id), at + 8);
 }
 
 export function readId(bytes: Buffer, at: number): StreamId {
-  return idOf(bytes.readBigUInt64BE(at), bytes.readBigUInt64BE(at + 8));
+  return createId(bytes.readBigUInt64BE(at), bytes.readBigUInt64BE(at + 8));
 }
 
 const INVALID_ID = 'ERR Invalid stream ID specified as stream command argument';
@@ -49,16 +49,17 @@ export interface PartialId {
 /** undefined where it is none. */
 export function parseId(bytes: Buffer): PartialId | undefined {
   if (bytes.length > ID_TEXT_BYTES_MAX) return undefined;
-  const parts = ID_TEXT.exec(bytes.toString('latin1'));
-  if (parts === null) return undefined;
-  const ms = halfOf(parts[1]!);
-  const given = parts[2];
-  const sequence = given === undefined ? undefined : given === '*' ? 'next' : halfOf(given);
+  const match = ID_TEXT.exec(bytes.toString('latin1'));
+  if (match === null) return undefined;
+  const ms = parseUnsigned(match[1]!);
+  const sequenceText = match[2];
+  const sequence =
+    sequenceText === undefined ? undefined : sequenceText === '*' ? 'next' : parseUnsigned(sequenceText);
   const isTooLarge = ms > SEQUENCE_MAX || (typeof sequence === 'bigint' && sequence > SEQUENCE_MAX);
   return isTooLarge ? undefined : { ms, sequence };
 }
 
-function halfOf(digits: string): bigint {
+function parseUnsigned(digits: string): bigint {
   return BigInt(digits.startsWith('+') ? digits.slice(1) : digits);
 }
 
@@ -66,7 +67,7 @@ function halfOf(digits: string): bigint {
 export function idArgument(bytes: Buffer, missingSequence = 0n): StreamId {
   const id = parseId(bytes);
   if (id === undefined || id.sequence === 'next') throw new CommandError(INVALID_ID);
-  return idOf(id.ms, id.sequence ?? missingSequence);
+  return createId(id.ms, id.sequence ?? missingSequence);
 }
 
 /** As `idArgument`; also `ms-*`. */
@@ -90,26 +91,26 @@ export const ALL_IDS: IdRange = { from: 0n, to: ID_MAX };
 
 /** `-`, `+`, an id, or an id that is left out itself: `(id`. */
 export function startArgument(bytes: Buffer): StreamId {
-  if (!isOpen(bytes)) return edgeArgument(bytes, 0n);
+  if (!isExclusive(bytes)) return boundArgument(bytes, 0n);
   const id = idArgument(bytes.subarray(1));
   if (id === ID_MAX) throw new CommandError('ERR invalid start ID for the interval');
   return id + 1n;
 }
 
 function endArgument(bytes: Buffer): StreamId {
-  if (!isOpen(bytes)) return edgeArgument(bytes, SEQUENCE_MAX);
+  if (!isExclusive(bytes)) return boundArgument(bytes, SEQUENCE_MAX);
   const id = idArgument(bytes.subarray(1), SEQUENCE_MAX);
   if (id === 0n) throw new CommandError('ERR invalid end ID for the interval');
   return id - 1n;
 }
 
-const OPENING = 40;
+const EXCLUSIVE_PREFIX = 40;
 
-function isOpen(bytes: Buffer): boolean {
-  return bytes.length > 1 && bytes[0] === OPENING;
+function isExclusive(bytes: Buffer): boolean {
+  return bytes.length > 1 && bytes[0] === EXCLUSIVE_PREFIX;
 }
 
-export function edgeArgument(bytes: Buffer, missingSequence: bigint): StreamId {
+export function boundArgument(bytes: Buffer, missingSequence: bigint): StreamId {
   const text = bytes.length === 1 ? bytes.toString('latin1') : '';
   if (text === '-') return 0n;
   return text === '+' ? ID_MAX : idArgument(bytes, missingSequence);

@@ -3,24 +3,24 @@
  */
 import { OK } from '../../resp/reply.js';
 import type { EditableStream, Txn } from '../../slot/model/txn.js';
-import { isThere } from '../collections/collection.js';
-import { integerArgument, isWord } from '../core/arguments.js';
-import { traits } from '../core/command-flags.js';
-import { type Args, CommandError, type WriteRow } from '../core/command-spec.js';
+import { existsAs } from '../collections/collection.js';
+import { integerArgument, isKeyword } from '../core/arguments.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import { type Args, CommandError, type WriteCommand } from '../core/command-spec.js';
 import { syntaxError } from '../core/errors.js';
 import { UPDATE_KEY } from '../core/key-specs.js';
 import { xxh3 } from '../util/xxh3.js';
 import { idArgument } from './id.js';
 import {
   findMessage,
-  type Message,
+  type IdempotentMessage,
   PRODUCER_LIMITS_MAX,
   type ProducerLimits,
   producerLimits,
   rememberMessage,
   setProducerLimits,
 } from './producer-rows.js';
-import { encodeWords, entryKey } from './storage-format.js';
+import { encodeEntryFields, entryKey } from './storage-format.js';
 
 export interface Idempotence {
   readonly producer: Buffer;
@@ -30,8 +30,8 @@ export interface Idempotence {
 
 /** Parses `IDMP producer name` or `IDMPAUTO producer` at this position; undefined if another word is there. */
 export function parseIdempotence(args: Args, at: number, isRepeated: boolean): Idempotence | undefined {
-  const isNamed = at + 2 < args.length && isWord(args[at]!, 'idmp');
-  if (!isNamed && !(at + 1 < args.length && isWord(args[at]!, 'idmpauto'))) return undefined;
+  const isNamed = at + 2 < args.length && isKeyword(args[at]!, 'idmp');
+  if (!isNamed && !(at + 1 < args.length && isKeyword(args[at]!, 'idmpauto'))) return undefined;
   if (isRepeated) throw new CommandError('ERR syntax error, IDMP/IDMPAUTO specified multiple times');
   const option = { producer: args[at + 1]!, name: isNamed ? args[at + 2]! : undefined };
   const requires = `ERR syntax error, ${isNamed ? 'IDMP' : 'IDMPAUTO'} requires a non-empty`;
@@ -41,14 +41,15 @@ export function parseIdempotence(args: Args, at: number, isRepeated: boolean): I
 }
 
 /** `words` are the entry's fields and values. */
-export function identifyMessage({ producer, name }: Idempotence, words: Args): Message {
-  return { producer, name: name ?? hashContent(words) };
+export function identifyMessage({ producer, name }: Idempotence, fieldsAndValues: Args): IdempotentMessage {
+  return { producer, name: name ?? hashContent(fieldsAndValues) };
 }
 
 /** A 128-bit hash that ignores the order of the fields. It is stored, so it must never change. */
-function hashContent(words: Args): Buffer {
+function hashContent(fieldsAndValues: Args): Buffer {
   const pairs: Buffer[] = [];
-  for (let at = 0; at < words.length; at += 2) pairs.push(encodeWords(words.slice(at, at + 2)));
+  for (let at = 0; at < fieldsAndValues.length; at += 2)
+    pairs.push(encodeEntryFields(fieldsAndValues.slice(at, at + 2)));
   const salted = Buffer.concat([Buffer.of(0), Buffer.concat(pairs.sort(Buffer.compare))]);
   const hash = Buffer.allocUnsafe(16);
   hash.writeBigUInt64BE(xxh3(salted), 0);
@@ -56,8 +57,8 @@ function hashContent(words: Args): Buffer {
   return hash;
 }
 
-function existingStream(txn: Txn, key: Buffer): EditableStream {
-  if (!isThere(txn, key, 'stream')) throw new CommandError('ERR no such key');
+function editExistingStream(txn: Txn, key: Buffer): EditableStream {
+  if (!existsAs(txn, key, 'stream')) throw new CommandError('ERR no such key');
   return txn.editStream(key);
 }
 
@@ -70,7 +71,7 @@ function parseLimits(args: Args): Partial<ProducerLimits> {
   if (args.length === 2) throw new CommandError('ERR At least one parameter must be specified');
   const limits: { seconds?: number; messages?: number } = {};
   for (let at = 2; at < args.length; at += 2) {
-    const setting = SETTINGS.find(({ option }) => isWord(args[at]!, option));
+    const setting = SETTINGS.find(({ option }) => isKeyword(args[at]!, option));
     if (setting === undefined || at + 1 === args.length) throw syntaxError();
     const { limit, unit } = setting;
     const max = PRODUCER_LIMITS_MAX[limit];
@@ -92,14 +93,14 @@ const xcfgset = {
   group: 'stream',
   complexity: 'O(N) where N is the number of messages that the stream remembers.',
   arity: -2,
-  ...traits('stream', ['write', 'fast']),
+  ...flagsAndCategories('stream', ['write', 'fast']),
   keys: UPDATE_KEY,
   write(txn, args) {
-    const stream = existingStream(txn, args[1]!);
+    const stream = editExistingStream(txn, args[1]!);
     setProducerLimits(stream, { ...producerLimits(stream), ...parseLimits(args) });
     return OK;
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 const xidmprecord = {
   name: 'xidmprecord',
@@ -109,7 +110,7 @@ const xidmprecord = {
   group: 'stream',
   complexity: 'O(log(N))',
   arity: 5,
-  ...traits('stream', ['write', 'denyoom', 'fast']),
+  ...flagsAndCategories('stream', ['write', 'denyoom', 'fast']),
   keys: UPDATE_KEY,
   validate(args: Args) {
     idArgument(args[4]!);
@@ -117,7 +118,7 @@ const xidmprecord = {
     if (args[3]!.length === 0) throw new CommandError('ERR idempotent ID must be non-empty');
   },
   write(txn, args, { nowMs }) {
-    const stream = existingStream(txn, args[1]!);
+    const stream = editExistingStream(txn, args[1]!);
     const message = { producer: args[2]!, name: args[3]!, id: idArgument(args[4]!) };
     if (stream.rows.get(entryKey(message.id)) === undefined)
       throw new CommandError('ERR No such message in stream');
@@ -127,6 +128,6 @@ const xidmprecord = {
       throw new CommandError('ERR IID already exists for this producer with a different stream ID');
     return OK;
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
-export const streamIdempotenceRows = [xcfgset, xidmprecord] as const;
+export const streamIdempotenceCommands = [xcfgset, xidmprecord] as const;

@@ -6,108 +6,114 @@
 
 import { array, bulk, error, integer, map, NULL, type Reply } from '../../resp/reply.js';
 import type { ReadContext, Stream, View } from '../../slot/model/txn.js';
-import { within } from '../collections/collection.js';
-import { inInt64, integerArgument, isWord } from '../core/arguments.js';
-import { traits } from '../core/command-flags.js';
-import { type Args, CommandError, type LocalRow, type ReadRow } from '../core/command-spec.js';
+import { elementsInRange } from '../collections/collection.js';
+import { integerArgument, isKeyword, narrowInt64 } from '../core/arguments.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import { type Args, CommandError, type LocalCommand, type ReadCommand } from '../core/command-spec.js';
 import { SYNTAX_ERROR } from '../core/errors.js';
 import { keyAt, keys } from '../core/key-specs.js';
 import { helpReply } from '../core/text-replies.js';
-import { noGroupForKey, subcommandError } from './group.js';
-import { type Extent, extentOf, lagOf } from './group-lag.js';
+import { noGroupForKeyError, subcommandError } from './group.js';
+import { computeLag, readExtent, type StreamExtent } from './group-lag.js';
 import {
   type Consumer,
+  type ConsumerGroup,
   consumerCount,
-  consumersOf,
-  countOf,
-  type Group,
-  groupAt,
+  findGroup,
   groupCount,
-  groupsOf,
+  listConsumers,
+  listGroups,
   ownedRange,
   type PendingEntry,
   pendingEntries,
   pendingRange,
-  UNKNOWN,
+  rangeLength,
+  UNKNOWN_ENTRIES_READ,
 } from './group-rows.js';
-import { ALL_IDS, idText, type StreamId } from './id.js';
+import { ALL_IDS, formatId, type StreamId } from './id.js';
 import { summarizeProducers } from './producer-rows.js';
-import { allEntries, entryReply, streamAt } from './storage-format.js';
+import { allEntries, entryReply, openStream } from './storage-format.js';
 
-const SHARED = {
+const COMMON = {
   group: 'stream',
   since: '5.0.0',
   level: 2,
-  ...traits('stream', ['readonly']),
+  ...flagsAndCategories('stream', ['readonly']),
   keys: keys(keyAt(2, 'RO', 'access')),
 } as const;
 
-function streamOf(view: View, key: Buffer): Stream {
-  const stream = streamAt(view, key);
+function requireStream(view: View, key: Buffer): Stream {
+  const stream = openStream(view, key);
   if (stream === undefined) throw new CommandError('ERR no such key');
   return stream;
 }
 
 type Field = readonly [name: string, value: Reply];
 
-function record(fields: readonly Field[]): Reply {
+function fieldsReply(fields: readonly Field[]): Reply {
   return map(fields.map(([name, value]) => [bulk(name), value] as const));
 }
 
-const idReply = (id: StreamId): Reply => bulk(idText(id));
+const idReply = (id: StreamId): Reply => bulk(formatId(id));
 /** Counters are 64 bits with a sign. */
-const count64 = (value: bigint | undefined): Reply =>
-  value === undefined ? NULL : integer(inInt64(BigInt.asIntN(64, value))!);
+const counterReply = (value: bigint | undefined): Reply =>
+  value === undefined ? NULL : integer(narrowInt64(BigInt.asIntN(64, value))!);
 
 const stream = {
-  ...SHARED,
+  ...COMMON,
   name: 'xinfo|stream',
   summary: 'Returns information about a stream.',
   complexity: 'O(log(N)), and O(M) for the M entries shown by FULL.',
   arity: -3,
   read(view, args, { nowMs }) {
-    const found = streamOf(view, args[2]!);
-    const most = fullCount(args);
-    const extent = extentOf(found);
-    return record([
+    const target = requireStream(view, args[2]!);
+    const limit = parseFullCount(args);
+    const extent = readExtent(target);
+    return fieldsReply([
       ...extentFields(extent),
-      ...producerFields(found, nowMs),
-      ...(most === undefined ? ends(found) : full(found, extent, most)),
+      ...producerFields(target, nowMs),
+      ...(limit === undefined ? summaryFields(target) : fullFields(target, extent, limit)),
     ]);
   },
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
-const FULL_COUNT = 10;
+const FULL_COUNT_DEFAULT = 10;
 
 /** `FULL [COUNT n]`: how many of everything are shown; undefined without FULL. */
-function fullCount(args: Args): number | undefined {
+function parseFullCount(args: Args): number | undefined {
   if (args.length === 3) return undefined;
-  const isFull = isWord(args[3]!, 'full') && (args.length === 4 || args.length === 6);
-  if (!isFull || (args.length === 6 && !isWord(args[4]!, 'count'))) throw subcommandError(args);
-  const count = args.length === 4 ? FULL_COUNT : Number(integerArgument(args[5]!));
+  const isFull = isKeyword(args[3]!, 'full') && (args.length === 4 || args.length === 6);
+  if (!isFull || (args.length === 6 && !isKeyword(args[4]!, 'count'))) throw subcommandError(args);
+  const count = args.length === 4 ? FULL_COUNT_DEFAULT : Number(integerArgument(args[5]!));
   if (count === 0) return Number.POSITIVE_INFINITY;
-  return count < 0 ? FULL_COUNT : count;
+  return count < 0 ? FULL_COUNT_DEFAULT : count;
 }
 
 /** Entries in one node of Redis' radix tree by default. */
 const NODE_ENTRIES = 100;
 
-function extentFields({ count, lastId, maxDeletedId, entriesAdded, firstId }: Extent): readonly Field[] {
+function extentFields({
+  count,
+  lastId,
+  maxDeletedId,
+  entriesAdded,
+  firstId,
+}: StreamExtent): readonly Field[] {
   const nodes = Math.ceil(Number(count) / NODE_ENTRIES);
   return [
-    ['length', count64(count)],
+    ['length', counterReply(count)],
     ['radix-tree-keys', integer(nodes)],
     ['radix-tree-nodes', integer(nodes + 1)],
     ['last-generated-id', idReply(lastId)],
     ['max-deleted-entry-id', idReply(maxDeletedId)],
-    ['entries-added', count64(entriesAdded)],
+    ['entries-added', counterReply(entriesAdded)],
     ['recorded-first-entry-id', idReply(firstId)],
   ];
 }
 
 /** Only a stream that uses idempotent messages has these fields, because older clients parse the reply by position. */
-function producerFields(found: Stream, nowMs: number): readonly Field[] {
-  const summary = summarizeProducers(found, nowMs);
+function producerFields(target: Stream, nowMs: number): readonly Field[] {
+  const summary = summarizeProducers(target, nowMs);
   if (summary === undefined) return [];
   return [
     ['idmp-duration', integer(summary.seconds)],
@@ -117,122 +123,130 @@ function producerFields(found: Stream, nowMs: number): readonly Field[] {
   ];
 }
 
-function ends(found: Stream): readonly Field[] {
-  const { from, to } = allEntries(found);
-  const entryAt = (rank: number): Reply => (from < to ? entryReply(found.rows.at(rank)!) : NULL);
+function summaryFields(target: Stream): readonly Field[] {
+  const { from, to } = allEntries(target);
+  const entryAt = (rank: number): Reply => (from < to ? entryReply(target.rows.at(rank)!) : NULL);
   return [
-    ['groups', integer(groupCount(found))],
+    ['groups', integer(groupCount(target))],
     ['first-entry', entryAt(from)],
     ['last-entry', entryAt(to - 1)],
   ];
 }
 
-function full(found: Stream, extent: Extent, most: number): readonly Field[] {
-  const { from, to } = allEntries(found);
-  const entries = [...within(found.rows, { from, to: Math.min(to, from + most) })].map(entryReply);
-  const groups = groupsOf(found).map((group) => fullGroup(found, extent, group, most));
+function fullFields(target: Stream, extent: StreamExtent, limit: number): readonly Field[] {
+  const { from, to } = allEntries(target);
+  const entries = [...elementsInRange(target.rows, { from, to: Math.min(to, from + limit) })].map(entryReply);
+  const groups = listGroups(target).map((group) => fullGroup(target, extent, group, limit));
   return [
     ['entries', array(entries)],
     ['groups', array(groups)],
   ];
 }
 
-function fullGroup(found: Stream, extent: Extent, group: Group, most: number): Reply {
-  const pending = firstPending(found, group.name, undefined, most);
-  const consumers = consumersOf(found, group.name);
-  const pendingCount = countOf(pendingRange(found, group.name));
-  const owned = consumers.reduce((sum, { name }) => sum + countOf(ownedRange(found, group.name, name)), 0);
-  return record([
+function fullGroup(target: Stream, extent: StreamExtent, group: ConsumerGroup, limit: number): Reply {
+  const pending = firstPending(target, group.name, undefined, limit);
+  const consumers = listConsumers(target, group.name);
+  const pendingCount = rangeLength(pendingRange(target, group.name));
+  const owned = consumers.reduce(
+    (sum, { name }) => sum + rangeLength(ownedRange(target, group.name, name)),
+    0,
+  );
+  return fieldsReply([
     ['name', bulk(group.name)],
     ['last-delivered-id', idReply(group.lastId)],
     ...progressFields(extent, group),
     ['pel-count', integer(pendingCount)],
     ...(owned < pendingCount ? [['nacked-count', integer(pendingCount - owned)] as const] : []),
-    ['pending', array(pending.map((one) => array([idReply(one.id), bulk(one.consumer), ...delivery(one)])))],
-    ['consumers', array(consumers.map((consumer) => fullConsumer(found, group.name, consumer, most)))],
+    [
+      'pending',
+      array(
+        pending.map((entry) => array([idReply(entry.id), bulk(entry.consumer), ...deliveryReplies(entry)])),
+      ),
+    ],
+    ['consumers', array(consumers.map((consumer) => fullConsumer(target, group.name, consumer, limit)))],
   ]);
 }
 
-function fullConsumer(found: Stream, group: Buffer, consumer: Consumer, most: number): Reply {
+function fullConsumer(target: Stream, group: Buffer, consumer: Consumer, limit: number): Reply {
   const { name, seenMs, activeMs } = consumer;
-  const pending = firstPending(found, group, name, most);
-  return record([
+  const pending = firstPending(target, group, name, limit);
+  return fieldsReply([
     ['name', bulk(name)],
     ['seen-time', integer(seenMs)],
     ['active-time', integer(activeMs ?? -1)],
-    ['pel-count', integer(countOf(ownedRange(found, group, name)))],
-    ['pending', array(pending.map((one) => array([idReply(one.id), ...delivery(one)])))],
+    ['pel-count', integer(rangeLength(ownedRange(target, group, name)))],
+    ['pending', array(pending.map((entry) => array([idReply(entry.id), ...deliveryReplies(entry)])))],
   ]);
 }
 
 function firstPending(
-  found: Stream,
+  target: Stream,
   group: Buffer,
   consumer: Buffer | undefined,
-  most: number,
+  limit: number,
 ): readonly PendingEntry[] {
   const first: PendingEntry[] = [];
-  for (const pending of pendingEntries(found, group, consumer, ALL_IDS, most)) {
+  for (const pending of pendingEntries(target, group, consumer, ALL_IDS, limit)) {
     first.push(pending);
-    if (first.length === most) break;
+    if (first.length === limit) break;
   }
   return first;
 }
 
-function delivery({ deliveredMs, deliveries }: PendingEntry): readonly Reply[] {
-  return [integer(Math.max(0, deliveredMs)), count64(deliveries)];
+function deliveryReplies({ deliveredMs, deliveries }: PendingEntry): readonly Reply[] {
+  return [integer(Math.max(0, deliveredMs)), counterReply(deliveries)];
 }
 
-function progressFields(extent: Extent, group: Group): readonly Field[] {
+function progressFields(extent: StreamExtent, group: ConsumerGroup): readonly Field[] {
   const { entriesRead } = group;
   return [
-    ['entries-read', count64(entriesRead === UNKNOWN ? undefined : entriesRead)],
-    ['lag', count64(lagOf(extent, group))],
+    ['entries-read', counterReply(entriesRead === UNKNOWN_ENTRIES_READ ? undefined : entriesRead)],
+    ['lag', counterReply(computeLag(extent, group))],
   ];
 }
 
 const groups = {
-  ...SHARED,
+  ...COMMON,
   name: 'xinfo|groups',
   summary: 'Returns a list of the consumer groups of a stream.',
   complexity: 'O(M*log(N)) for M groups.',
   arity: 3,
   read(view, args) {
-    const found = streamOf(view, args[2]!);
-    const extent = extentOf(found);
+    const target = requireStream(view, args[2]!);
+    const extent = readExtent(target);
     return array(
-      groupsOf(found).map((group) =>
-        record([
+      listGroups(target).map((group) =>
+        fieldsReply([
           ['name', bulk(group.name)],
-          ['consumers', integer(consumerCount(found, group.name))],
-          ['pending', integer(countOf(pendingRange(found, group.name)))],
+          ['consumers', integer(consumerCount(target, group.name))],
+          ['pending', integer(rangeLength(pendingRange(target, group.name)))],
           ['last-delivered-id', idReply(group.lastId)],
           ...progressFields(extent, group),
         ]),
       ),
     );
   },
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 const consumers = {
-  ...SHARED,
+  ...COMMON,
   name: 'xinfo|consumers',
   summary: 'Returns a list of the consumers in a consumer group.',
   complexity: 'O(M*log(N)) for M consumers.',
   arity: 4,
   read(view, args, ctx) {
     const [, , key, group] = args as [Buffer, Buffer, Buffer, Buffer];
-    const found = streamOf(view, key);
-    if (groupAt(found, group) === undefined) throw noGroupForKey(group, key);
-    return array(consumersOf(found, group).map((consumer) => consumerReply(found, group, consumer, ctx)));
+    const target = requireStream(view, key);
+    if (findGroup(target, group) === undefined) throw noGroupForKeyError(group, key);
+    return array(listConsumers(target, group).map((consumer) => consumerReply(target, group, consumer, ctx)));
   },
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
-function consumerReply(found: Stream, group: Buffer, consumer: Consumer, { nowMs }: ReadContext): Reply {
+function consumerReply(target: Stream, group: Buffer, consumer: Consumer, { nowMs }: ReadContext): Reply {
   const { name, seenMs, activeMs } = consumer;
-  return record([
+  return fieldsReply([
     ['name', bulk(name)],
-    ['pending', integer(countOf(ownedRange(found, group, name)))],
+    ['pending', integer(rangeLength(ownedRange(target, group, name)))],
     ['idle', integer(Math.max(0, nowMs - seenMs))],
     ['inactive', integer(activeMs === undefined ? -1 : Math.max(0, nowMs - activeMs))],
   ]);
@@ -245,7 +259,7 @@ const help = {
   group: 'stream',
   complexity: 'O(1)',
   arity: 2,
-  ...traits('stream', ['loading', 'stale']),
+  ...flagsAndCategories('stream', ['loading', 'stale']),
   local: () =>
     helpReply('xinfo', [
       'CONSUMERS <key> <group>',
@@ -255,7 +269,7 @@ const help = {
       'STREAM <key> [FULL [COUNT <count>]]',
       '    Show the stream; with FULL also entries, groups and what is pending.',
     ]),
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
 const xinfo = {
   name: 'xinfo',
@@ -264,9 +278,9 @@ const xinfo = {
   group: 'stream',
   complexity: 'Depends on subcommand.',
   arity: -2,
-  ...traits([], []),
+  ...flagsAndCategories([], []),
   subcommands: [consumers, groups, help, stream],
   local: () => error(SYNTAX_ERROR),
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
-export const streamInfoRows = [xinfo] as const;
+export const streamInfoCommands = [xinfo] as const;

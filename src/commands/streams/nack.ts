@@ -3,15 +3,15 @@
  * at once.
  */
 import { integer } from '../../resp/reply.js';
-import { INT64_MAX, integerArgument, isWord } from '../core/arguments.js';
-import { traits } from '../core/command-flags.js';
-import { type Args, CommandError, type WriteRow } from '../core/command-spec.js';
-import { quoted } from '../core/errors.js';
+import { INT64_MAX, integerArgument, isKeyword } from '../core/arguments.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import { type Args, CommandError, type WriteCommand } from '../core/command-spec.js';
+import { quoteArg } from '../core/errors.js';
 import { UPDATE_KEY } from '../core/key-specs.js';
-import { noGroup } from './claim.js';
-import { groupAt, PendingEdits, releasedEntry } from './group-rows.js';
+import { noGroupError } from './claim.js';
+import { findGroup, PendingEdits, releasedEntry } from './group-rows.js';
 import { idArgument, type StreamId } from './id.js';
-import { entryKey, streamAt } from './storage-format.js';
+import { entryKey, openStream } from './storage-format.js';
 
 /** Computes an entry's delivery count after the release. */
 type Recount = (deliveries: bigint) => bigint;
@@ -30,31 +30,31 @@ interface NackOptions {
 }
 
 function parseOptions(args: Args): NackOptions {
-  let recount = MODES.find(([name]) => isWord(args[3]!, name))?.[1];
+  let recount = MODES.find(([name]) => isKeyword(args[3]!, name))?.[1];
   if (recount === undefined) throw new CommandError('ERR mode must be SILENT, FAIL, or FATAL');
   let ids: Args | undefined;
   let force = false;
   for (let at = 4; at < args.length; at++) {
-    const word = args[at]!;
+    const keyword = args[at]!;
     const hasValue = at + 1 < args.length;
-    if (isWord(word, 'force')) force = true;
-    else if (isWord(word, 'ids') && hasValue) {
-      ids = countedIds(args, at + 1);
+    if (isKeyword(keyword, 'force')) force = true;
+    else if (isKeyword(keyword, 'ids') && hasValue) {
+      ids = parseCountedIds(args, at + 1);
       at += 1 + ids.length;
-    } else if (isWord(word, 'retrycount') && hasValue) {
+    } else if (isKeyword(keyword, 'retrycount') && hasValue) {
       const deliveries = BigInt(integerArgument(args[++at]!));
       if (deliveries < 0n) throw new CommandError('ERR Invalid RETRYCOUNT value, must be >= 0');
       recount = () => deliveries;
-    } else throw new CommandError(`ERR Unrecognized XNACK option '${quoted(word)}'`);
+    } else throw new CommandError(`ERR Unrecognized XNACK option '${quoteArg(keyword)}'`);
   }
   if (ids === undefined) throw new CommandError('ERR syntax error, expected IDS keyword');
   return { ids: ids.map((id) => idArgument(id)), recount, force };
 }
 
-function countedIds(args: Args, at: number): Args {
-  const mistake = 'ERR numids must be a positive integer';
-  const count = Number(integerArgument(args[at]!, mistake));
-  if (count < 1) throw new CommandError(mistake);
+function parseCountedIds(args: Args, at: number): Args {
+  const message = 'ERR numids must be a positive integer';
+  const count = Number(integerArgument(args[at]!, message));
+  if (count < 1) throw new CommandError(message);
   if (at + count >= args.length) throw new CommandError("ERR number of IDs doesn't match numids");
   return args.slice(at + 1, at + 1 + count);
 }
@@ -67,12 +67,12 @@ const xnack = {
   group: 'stream',
   complexity: 'O(log(N)) for each message.',
   arity: -7,
-  ...traits('stream', ['write', 'fast']),
+  ...flagsAndCategories('stream', ['write', 'fast']),
   keys: UPDATE_KEY,
   write(txn, args) {
     const [, key, group] = args as [Buffer, Buffer, Buffer];
-    const found = streamAt(txn, key);
-    if (found === undefined || groupAt(found, group) === undefined) throw noGroup(key, group);
+    const existing = openStream(txn, key);
+    if (existing === undefined || findGroup(existing, group) === undefined) throw noGroupError(key, group);
     const { ids, recount, force } = parseOptions(args);
     const stream = txn.editStream(key);
     const edits = new PendingEdits(stream.rows, group);
@@ -88,6 +88,6 @@ const xnack = {
     if (released > 0) stream.write(edits.changes());
     return integer(released);
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
-export const streamNackRows = [xnack] as const;
+export const streamNackCommands = [xnack] as const;

@@ -10,16 +10,16 @@
  * Invariant: every remembered message has all three rows. Its age is the time in its entry id, as in Redis.
  */
 import type { Change, EditableStream, Stream } from '../../slot/model/txn.js';
-import { within } from '../collections/collection.js';
-import { countOf, keyOf, rangeUnder } from './group-rows.js';
-import { ID_BYTES, idOf, readId, type StreamId } from './id.js';
+import { elementsInRange } from '../collections/collection.js';
+import { encodeRowKey, prefixRange, rangeLength } from './group-rows.js';
+import { createId, ID_BYTES, readId, type StreamId } from './id.js';
 import type { RowRange } from './storage-format.js';
 
 const LIMITS = Buffer.of(5);
 const BY_NAME = 6;
 const BY_PRODUCER = 7;
 const BY_AGE = 8;
-const NOTHING = Buffer.alloc(0);
+const EMPTY = Buffer.alloc(0);
 /** A write deletes at most this many expired messages. It adds only one, so expired messages do not pile up. */
 const PURGED_PER_WRITE = 16;
 
@@ -31,12 +31,12 @@ export interface ProducerLimits {
 export const PRODUCER_LIMITS_MAX: ProducerLimits = { seconds: 86_400, messages: 10_000 };
 const DEFAULT_LIMITS: ProducerLimits = { seconds: 100, messages: 100 };
 
-export interface Message {
+export interface IdempotentMessage {
   readonly producer: Buffer;
   readonly name: Buffer;
 }
 
-interface Remembered extends Message {
+interface RememberedMessage extends IdempotentMessage {
   readonly id: StreamId;
 }
 
@@ -58,27 +58,27 @@ export function setProducerLimits(stream: EditableStream, { seconds, messages }:
 }
 
 /** The id of the entry that the message created, if the stream still remembers it. */
-export function findMessage(stream: Stream, message: Message, nowMs: number): StreamId | undefined {
+export function findMessage(stream: Stream, message: IdempotentMessage, nowMs: number): StreamId | undefined {
   const id = storedId(stream, message);
   return id !== undefined && id >= oldestLiveId(stream, nowMs) ? id : undefined;
 }
 
 /** Remembers the message, and forgets those that have expired or that exceed the producer's limit. */
-export function rememberMessage(stream: EditableStream, message: Remembered, nowMs: number): void {
+export function rememberMessage(stream: EditableStream, message: RememberedMessage, nowMs: number): void {
   const { rows } = stream;
   const expired = { from: rangeOfKinds(stream, BY_AGE, BY_AGE).from, to: liveRange(stream, nowMs).from };
   const purged = { ...expired, to: Math.min(expired.to, expired.from + PURGED_PER_WRITE) };
-  const forgotten = [...within(rows, purged)].map(({ key }) => parseAgeKey(key));
+  const evicted = [...elementsInRange(rows, purged)].map(({ key }) => parseAgeKey(key));
   const earlierId = storedId(stream, message);
-  if (earlierId !== undefined) forgotten.push({ ...message, id: earlierId });
-  stream.write([...forgotten.flatMap(deletionsOf), ...rowsOf(message)]);
+  if (earlierId !== undefined) evicted.push({ ...message, id: earlierId });
+  stream.write([...evicted.flatMap(messageDeletions), ...messageRows(message)]);
 
-  const prefix = keyOf(BY_PRODUCER, [message.producer]);
-  const own = rangeUnder(stream.rows, prefix);
-  if (countOf(own) <= producerLimits(stream).messages) return;
-  const { key } = stream.rows.at(own.from)!;
+  const prefix = encodeRowKey(BY_PRODUCER, [message.producer]);
+  const producerRange = prefixRange(stream.rows, prefix);
+  if (rangeLength(producerRange) <= producerLimits(stream).messages) return;
+  const { key } = stream.rows.at(producerRange.from)!;
   const name = key.subarray(prefix.length + ID_BYTES);
-  stream.write(deletionsOf({ producer: message.producer, name, id: readId(key, prefix.length) }));
+  stream.write(messageDeletions({ producer: message.producer, name, id: readId(key, prefix.length) }));
 }
 
 export interface ProducerSummary extends ProducerLimits {
@@ -88,7 +88,7 @@ export interface ProducerSummary extends ProducerLimits {
 
 /** Undefined for a stream that does not use idempotent messages. */
 export function summarizeProducers(stream: Stream, nowMs: number): ProducerSummary | undefined {
-  if (countOf(rangeOfKinds(stream, LIMITS[0]!, BY_AGE)) === 0) return undefined;
+  if (rangeLength(rangeOfKinds(stream, LIMITS[0]!, BY_AGE)) === 0) return undefined;
   const oldestId = oldestLiveId(stream, nowMs);
   const { from, to } = rangeOfKinds(stream, BY_PRODUCER, BY_PRODUCER);
   let producers = 0;
@@ -97,50 +97,50 @@ export function summarizeProducers(stream: Stream, nowMs: number): ProducerSumma
     const { key } = stream.rows.at(end - 1)!;
     const prefix = key.subarray(0, 5 + key.readUInt32BE(1));
     if (readId(key, prefix.length) >= oldestId) producers++;
-    end = stream.rows.below(prefix);
+    end = stream.rows.countBelow(prefix);
   }
-  return { ...producerLimits(stream), producers, remembered: countOf(liveRange(stream, nowMs)) };
+  return { ...producerLimits(stream), producers, remembered: rangeLength(liveRange(stream, nowMs)) };
 }
 
-function storedId({ rows }: Stream, message: Message): StreamId | undefined {
+function storedId({ rows }: Stream, message: IdempotentMessage): StreamId | undefined {
   const value = rows.get(nameKey(message));
   return value && readId(value, 0);
 }
 
 function oldestLiveId(stream: Stream, nowMs: number): StreamId {
-  return idOf(BigInt(Math.max(0, nowMs - producerLimits(stream).seconds * 1000 + 1)), 0n);
+  return createId(BigInt(Math.max(0, nowMs - producerLimits(stream).seconds * 1000 + 1)), 0n);
 }
 
 /** The rows by age of the messages that have not expired. */
 function liveRange(stream: Stream, nowMs: number): RowRange {
-  const from = stream.rows.below(keyOf(BY_AGE, [], oldestLiveId(stream, nowMs)));
+  const from = stream.rows.countBelow(encodeRowKey(BY_AGE, [], oldestLiveId(stream, nowMs)));
   return { from, to: rangeOfKinds(stream, BY_AGE, BY_AGE).to };
 }
 
 function rangeOfKinds({ rows }: Stream, first: number, last: number): RowRange {
-  return { from: rows.below(Buffer.of(first)), to: rows.below(Buffer.of(last + 1)) };
+  return { from: rows.countBelow(Buffer.of(first)), to: rows.countBelow(Buffer.of(last + 1)) };
 }
 
-function nameKey({ producer, name }: Message): Buffer {
-  return Buffer.concat([keyOf(BY_NAME, [producer]), name]);
+function nameKey({ producer, name }: IdempotentMessage): Buffer {
+  return Buffer.concat([encodeRowKey(BY_NAME, [producer]), name]);
 }
 
-function rowsOf(message: Remembered): readonly Change[] {
+function messageRows(message: RememberedMessage): readonly Change[] {
   const { producer, name, id } = message;
-  const named = nameKey(message);
-  const aged = keyOf(BY_AGE, [], id);
+  const byNameKey = nameKey(message);
+  const byAgeKey = encodeRowKey(BY_AGE, [], id);
   return [
-    { key: named, value: aged.subarray(1) },
-    { key: Buffer.concat([keyOf(BY_PRODUCER, [producer], id), name]), value: NOTHING },
-    { key: Buffer.concat([aged, named.subarray(1)]), value: NOTHING },
+    { key: byNameKey, value: byAgeKey.subarray(1) },
+    { key: Buffer.concat([encodeRowKey(BY_PRODUCER, [producer], id), name]), value: EMPTY },
+    { key: Buffer.concat([byAgeKey, byNameKey.subarray(1)]), value: EMPTY },
   ];
 }
 
-function deletionsOf(message: Remembered): readonly Change[] {
-  return rowsOf(message).map(({ key }) => ({ key, value: undefined }));
+function messageDeletions(message: RememberedMessage): readonly Change[] {
+  return messageRows(message).map(({ key }) => ({ key, value: undefined }));
 }
 
-function parseAgeKey(key: Buffer): Remembered {
+function parseAgeKey(key: Buffer): RememberedMessage {
   const producerAt = 1 + ID_BYTES + 4;
   const nameAt = producerAt + key.readUInt32BE(producerAt - 4);
   return { id: readId(key, 1), producer: key.subarray(producerAt, nameAt), name: key.subarray(nameAt) };

@@ -3,15 +3,21 @@
  */
 import { array, bulk, keyed, NULL_ARRAY, type Reply } from '../../resp/reply.js';
 import type { Stream, View } from '../../slot/model/txn.js';
-import { within } from '../collections/collection.js';
-import { isWord } from '../core/arguments.js';
-import { traits } from '../core/command-flags.js';
-import { type Args, CommandError, type ReadRow } from '../core/command-spec.js';
-import { keys, keysOfStreams } from '../core/key-specs.js';
-import { readWaits } from './blocking-reads.js';
+import { elementsInRange } from '../collections/collection.js';
+import { isKeyword } from '../core/arguments.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import { type Args, CommandError, type ReadCommand } from '../core/command-spec.js';
+import { keys, streamKeys } from '../core/key-specs.js';
+import { readBlockingSpec } from './blocking-reads.js';
 import { ID_MAX, idArgument, type StreamId } from './id.js';
-import { readOptions } from './read-options.js';
-import { beforeLastEntry, entriesBetween, entryReply, headOf, streamAt } from './storage-format.js';
+import { parseReadOptions } from './read-options.js';
+import {
+  entriesBetween,
+  entryReply,
+  idBeforeLastEntry,
+  openStream,
+  readStreamHeader,
+} from './storage-format.js';
 
 const xread = {
   name: 'xread',
@@ -21,34 +27,37 @@ const xread = {
   group: 'stream',
   complexity: 'O(log(N)+M) for each stream, with M being the number of elements returned.',
   arity: -4,
-  ...traits(['stream', 'blocking'], ['readonly', 'blocking']),
-  keys: keys(keysOfStreams(1)),
-  optionsLevel: (args: Args) => (readOptions(args, 'xread').after.some((id) => isWord(id, '+')) ? 7 : 2),
-  waits: readWaits,
-  validate: (args: Args) => void readOptions(args, 'xread'),
+  ...flagsAndCategories(['stream', 'blocking'], ['readonly', 'blocking']),
+  keys: keys(streamKeys(1)),
+  optionsLevel: (args: Args) =>
+    parseReadOptions(args, 'xread').after.some((id) => isKeyword(id, '+')) ? 7 : 2,
+  blocking: readBlockingSpec,
+  validate: (args: Args) => void parseReadOptions(args, 'xread'),
   read(view, args) {
-    const { keys, after, count } = readOptions(args, 'xread');
+    const { keys, after, count } = parseReadOptions(args, 'xread');
     view.prefetch(keys);
-    const wanted = keys.map((key, i) => wantedOf(view, key, after[i]!));
-    const found = wanted.flatMap(({ key, stream, last }): [Reply, Reply][] => {
+    const positions = keys.map((key, i) => resolvePosition(view, key, after[i]!));
+    const results = positions.flatMap(({ key, stream, last }): [Reply, Reply][] => {
       const entries = stream === undefined ? [] : entriesAfter(stream, last, count);
       return entries.length === 0 ? [] : [[bulk(key), array(entries)]];
     });
-    return found.length === 0 ? NULL_ARRAY : keyed(found);
+    return results.length === 0 ? NULL_ARRAY : keyed(results);
   },
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
-interface Wanted {
+interface ReadPosition {
   readonly key: Buffer;
   readonly stream: Stream | undefined;
   readonly last: StreamId;
 }
 
-function wantedOf(view: View, key: Buffer, after: Buffer): Wanted {
-  const stream = streamAt(view, key);
-  if (isWord(after, '$')) return { key, stream, last: stream === undefined ? 0n : headOf(stream).lastId };
-  if (isWord(after, '+')) return { key, stream, last: stream === undefined ? 0n : beforeLastEntry(stream) };
-  if (isWord(after, '>')) {
+function resolvePosition(view: View, key: Buffer, after: Buffer): ReadPosition {
+  const stream = openStream(view, key);
+  if (isKeyword(after, '$'))
+    return { key, stream, last: stream === undefined ? 0n : readStreamHeader(stream).lastId };
+  if (isKeyword(after, '+'))
+    return { key, stream, last: stream === undefined ? 0n : idBeforeLastEntry(stream) };
+  if (isKeyword(after, '>')) {
     throw new CommandError(
       'ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.',
     );
@@ -59,7 +68,7 @@ function wantedOf(view: View, key: Buffer, after: Buffer): Wanted {
 function entriesAfter(stream: Stream, last: StreamId, count: number): Reply[] {
   if (last === ID_MAX) return [];
   const { from, to } = entriesBetween(stream, { from: last + 1n, to: ID_MAX });
-  return [...within(stream.rows, { from, to: Math.min(to, from + count) })].map(entryReply);
+  return [...elementsInRange(stream.rows, { from, to: Math.min(to, from + count) })].map(entryReply);
 }
 
-export const streamReadRows = [xread] as const;
+export const streamReadCommands = [xread] as const;

@@ -5,61 +5,68 @@
 import { STREAMS_8_LEVEL } from '../../cluster/features.js';
 import {
   isReleasePlaceholder,
-  type Part,
   type StreamConsumer,
   type StreamEntry,
   type StreamGroup,
+  type StreamMetadata,
   type StreamProducers,
-  type StreamRest,
   type Value,
+  type ValuePart,
 } from '../../rdb/value.js';
 import type { Change, EditableStream, Stream, Txn } from '../../slot/model/txn.js';
-import { packed } from '../../util/bytes.js';
-import { within } from '../collections/collection.js';
-import { extentOf, readUpTo } from './group-lag.js';
+import { toLatin1 } from '../../util/bytes.js';
+import { elementsInRange } from '../collections/collection.js';
+import { entriesAddedUpTo, readExtent } from './group-lag.js';
 import {
   consumerRow,
-  consumersOf,
-  countOf,
   groupRow,
-  groupsOf,
   isReleased,
+  listConsumers,
+  listGroups,
   PendingEdits,
   pendingEntries,
   pendingRange,
+  rangeLength,
   releasedEntry,
 } from './group-rows.js';
 import { ALL_IDS } from './id.js';
 import { PRODUCER_LIMITS_MAX, rememberMessage, setProducerLimits } from './producer-rows.js';
-import { allEntries, encodeHead, encodeWords, entryKey, idOfRow, wordsOf } from './storage-format.js';
+import {
+  allEntries,
+  decodeEntryFields,
+  encodeEntryFields,
+  encodeStreamHeader,
+  entryKey,
+  rowEntryId,
+} from './storage-format.js';
 
-export function streamValue(stream: Stream): Value {
-  const { count, lastId, firstId, maxDeletedId, entriesAdded } = extentOf(stream);
+export function streamToRdbValue(stream: Stream): Value {
+  const { count, lastId, firstId, maxDeletedId, entriesAdded } = readExtent(stream);
   const counters = { firstId, maxDeletedId, entriesAdded };
-  const groups = groupsOf(stream).map(
-    (group): StreamGroup => ({ ...group, ...deliveriesOf(stream, group.name) }),
+  const groups = listGroups(stream).map(
+    (group): StreamGroup => ({ ...group, ...readDeliveries(stream, group.name) }),
   );
   return {
     kind: 'stream',
-    entries: entriesOf(stream),
-    rest: { count: Number(count), lastId, counters, groups },
+    entries: readEntries(stream),
+    metadata: { count: Number(count), lastId, counters, groups },
   };
 }
 
-function* entriesOf(stream: Stream): Generator<StreamEntry, void> {
-  for (const row of within(stream.rows, allEntries(stream))) {
-    yield { id: idOfRow(row), words: wordsOf(row.value) };
+function* readEntries(stream: Stream): Generator<StreamEntry, void> {
+  for (const row of elementsInRange(stream.rows, allEntries(stream))) {
+    yield { id: rowEntryId(row), fieldsAndValues: decodeEntryFields(row.value) };
   }
 }
 
-function deliveriesOf(stream: Stream, group: Buffer): Pick<StreamGroup, 'pending' | 'consumers'> {
+function readDeliveries(stream: Stream, group: Buffer): Pick<StreamGroup, 'pending' | 'consumers'> {
   const pending = [
-    ...pendingEntries(stream, group, undefined, ALL_IDS, countOf(pendingRange(stream, group))),
+    ...pendingEntries(stream, group, undefined, ALL_IDS, rangeLength(pendingRange(stream, group))),
   ];
   const owned = new Map<string, bigint[]>();
-  const consumers = consumersOf(stream, group).map((consumer) => {
+  const consumers = listConsumers(stream, group).map((consumer) => {
     const ids: bigint[] = [];
-    owned.set(packed(consumer.name), ids);
+    owned.set(toLatin1(consumer.name), ids);
     return { ...consumer, ids };
   });
   if (pending.some(isReleased) && !owned.has('')) {
@@ -67,35 +74,46 @@ function deliveriesOf(stream: Stream, group: Buffer): Pick<StreamGroup, 'pending
     owned.set('', ids);
     consumers.push({ name: Buffer.alloc(0), seenMs: 0, activeMs: undefined, ids });
   }
-  for (const { id, consumer } of pending) owned.get(packed(consumer))!.push(id);
-  return { pending: pending.map((one) => (isReleased(one) ? { ...one, deliveredMs: 0 } : one)), consumers };
+  for (const { id, consumer } of pending) owned.get(toLatin1(consumer))!.push(id);
+  return {
+    pending: pending.map((item) => (isReleased(item) ? { ...item, deliveredMs: 0 } : item)),
+    consumers,
+  };
 }
 
 /** False where the parts contradict each other; then what was written must go. */
 export function storeStream(
   txn: Txn,
   key: Buffer,
-  parts: readonly Part[],
+  parts: readonly ValuePart[],
   nowMs: number,
-  rules: number,
+  featureLevel: number,
 ): boolean {
   const entries = parts.flatMap((part) => (part.kind === 'stream' ? part.entries : []));
   const last = parts.at(-1);
-  const rest = last?.kind === 'stream' ? last.rest : undefined;
-  if (rest === undefined || !isInOrder(entries, rest)) return false;
-  const { lastId, counters } = rest;
-  const { maxDeletedId, entriesAdded } = counters ?? { maxDeletedId: 0n, entriesAdded: BigInt(rest.count) };
+  const metadata = last?.kind === 'stream' ? last.metadata : undefined;
+  if (metadata === undefined || !isInOrder(entries, metadata)) return false;
+  const { lastId, counters } = metadata;
+  const { maxDeletedId, entriesAdded } = counters ?? {
+    maxDeletedId: 0n,
+    entriesAdded: BigInt(metadata.count),
+  };
   const stream = txn.editStream(key);
   stream.write(
-    entries.map(({ id, words }) => ({ key: entryKey(id), value: encodeWords(words) })),
-    encodeHead({ lastId, maxDeletedId, entriesAdded }),
+    entries.map(({ id, fieldsAndValues }) => ({
+      key: entryKey(id),
+      value: encodeEntryFields(fieldsAndValues),
+    })),
+    encodeStreamHeader({ lastId, maxDeletedId, entriesAdded }),
   );
-  const groups = rest.groups.map((group) => rowsOf(stream, group, rules));
-  const names = new Set(rest.groups.map(({ name }) => packed(name)));
+  const groups = metadata.groups.map((group) => encodeGroupRows(stream, group, featureLevel));
+  const names = new Set(metadata.groups.map(({ name }) => toLatin1(name)));
   if (names.size < groups.length || groups.includes(undefined)) return false;
   stream.write(groups.flatMap((rows) => rows!));
   return (
-    rules < STREAMS_8_LEVEL || rest.producers === undefined || storeProducers(stream, rest.producers, nowMs)
+    featureLevel < STREAMS_8_LEVEL ||
+    metadata.producers === undefined ||
+    storeProducers(stream, metadata.producers, nowMs)
   );
 }
 
@@ -107,38 +125,40 @@ function storeProducers(stream: EditableStream, producers: StreamProducers, nowM
   return true;
 }
 
-function isInOrder(entries: readonly StreamEntry[], { count, lastId }: StreamRest): boolean {
+function isInOrder(entries: readonly StreamEntry[], { count, lastId }: StreamMetadata): boolean {
   if (entries.length !== count) return false;
   return entries.every(({ id }, at) => id <= lastId && (at === 0 || entries[at - 1]!.id < id));
 }
 
 /** undefined where not each pending entry has one consumer. */
-function rowsOf(
+function encodeGroupRows(
   stream: EditableStream,
   { name, lastId, entriesRead, pending, consumers }: StreamGroup,
-  rules: number,
+  featureLevel: number,
 ): readonly Change[] | undefined {
   const edits = new PendingEdits(stream.rows, name);
   edits.load(pending.map(({ id }) => id));
-  const unowned = new Map(pending.map((one) => [one.id, one]));
-  let isSound = unowned.size === pending.length;
+  const unowned = new Map(pending.map((item) => [item.id, item]));
+  let isValid = unowned.size === pending.length;
   const placeholders = new Set<StreamConsumer>();
   for (const consumer of consumers) {
-    const holdsReleased = rules >= STREAMS_8_LEVEL && isReleasePlaceholder(consumer);
+    const holdsReleased = featureLevel >= STREAMS_8_LEVEL && isReleasePlaceholder(consumer);
     if (holdsReleased) placeholders.add(consumer);
     for (const id of consumer.ids) {
-      const one = unowned.get(id);
-      if (one === undefined) return undefined;
-      const isOwned = !holdsReleased || one.deliveredMs !== 0;
+      const item = unowned.get(id);
+      if (item === undefined) return undefined;
+      const isOwned = !holdsReleased || item.deliveredMs !== 0;
       if (isOwned) placeholders.delete(consumer);
-      edits.set(id, isOwned ? { ...one, consumer: consumer.name } : releasedEntry(one.deliveries));
+      edits.set(id, isOwned ? { ...item, consumer: consumer.name } : releasedEntry(item.deliveries));
       unowned.delete(id);
     }
   }
-  isSound &&=
-    unowned.size === 0 && new Set(consumers.map((one) => packed(one.name))).size === consumers.length;
-  const read = entriesRead ?? readUpTo(extentOf(stream), lastId);
+  isValid &&=
+    unowned.size === 0 && new Set(consumers.map((item) => toLatin1(item.name))).size === consumers.length;
+  const read = entriesRead ?? entriesAddedUpTo(readExtent(stream), lastId);
   const group = groupRow({ name, lastId, entriesRead: read });
-  const consumerRows = consumers.filter((one) => !placeholders.has(one)).map((one) => consumerRow(name, one));
-  return isSound ? [group, ...consumerRows, ...edits.changes()] : undefined;
+  const consumerRows = consumers
+    .filter((item) => !placeholders.has(item))
+    .map((item) => consumerRow(name, item));
+  return isValid ? [group, ...consumerRows, ...edits.changes()] : undefined;
 }

@@ -11,21 +11,21 @@
 import { array, bulk, type Reply } from '../../resp/reply.js';
 import type { Pair, Stream, View } from '../../slot/model/txn.js';
 import { ByteReader, ByteWriter } from '../../util/bytes.js';
-import { isThere } from '../collections/collection.js';
-import { ID_BYTES, ID_MAX, type IdRange, idText, readId, type StreamId, writeId } from './id.js';
+import { existsAs } from '../collections/collection.js';
+import { formatId, ID_BYTES, ID_MAX, type IdRange, readId, type StreamId, writeId } from './id.js';
 
 const ENTRY = 9;
 
-export interface StreamHead {
+export interface StreamHeader {
   readonly lastId: StreamId;
   /** Largest id that XDEL has removed; trimming doesn't count. */
   readonly maxDeletedId: StreamId;
   readonly entriesAdded: bigint;
 }
 
-export const NEW_HEAD: StreamHead = { lastId: 0n, maxDeletedId: 0n, entriesAdded: 0n };
+export const EMPTY_STREAM_HEADER: StreamHeader = { lastId: 0n, maxDeletedId: 0n, entriesAdded: 0n };
 
-export function encodeHead({ lastId, maxDeletedId, entriesAdded }: StreamHead): Buffer {
+export function encodeStreamHeader({ lastId, maxDeletedId, entriesAdded }: StreamHeader): Buffer {
   const out = Buffer.allocUnsafe(2 * ID_BYTES + 8);
   writeId(out, lastId, 0);
   writeId(out, maxDeletedId, ID_BYTES);
@@ -33,8 +33,8 @@ export function encodeHead({ lastId, maxDeletedId, entriesAdded }: StreamHead): 
   return out;
 }
 
-export function headOf({ head }: Stream): StreamHead {
-  if (head === undefined) return NEW_HEAD;
+export function readStreamHeader({ head }: Stream): StreamHeader {
+  if (head === undefined) return EMPTY_STREAM_HEADER;
   return {
     lastId: readId(head, 0),
     maxDeletedId: readId(head, ID_BYTES),
@@ -43,8 +43,8 @@ export function headOf({ head }: Stream): StreamHead {
 }
 
 /** undefined where nothing is; WRONGTYPE where there is something else. */
-export function streamAt(view: View, key: Buffer): Stream | undefined {
-  return isThere(view, key, 'stream') ? view.stream(key) : undefined;
+export function openStream(view: View, key: Buffer): Stream | undefined {
+  return existsAs(view, key, 'stream') ? view.stream(key) : undefined;
 }
 
 export function entryKey(id: StreamId): Buffer {
@@ -55,26 +55,26 @@ export function entryKey(id: StreamId): Buffer {
 }
 
 /** Every row that is about an entry ends with its id. */
-export function idOfRow({ key }: Pair): StreamId {
+export function rowEntryId({ key }: Pair): StreamId {
   return readId(key, key.length - ID_BYTES);
 }
 
-export function encodeWords(words: readonly Buffer[]): Buffer {
-  const out = new ByteWriter(words.reduce((sum, word) => sum + word.length + 4, 0));
-  for (const word of words) out.bytes(word);
+export function encodeEntryFields(fieldsAndValues: readonly Buffer[]): Buffer {
+  const out = new ByteWriter(fieldsAndValues.reduce((sum, item) => sum + item.length + 4, 0));
+  for (const item of fieldsAndValues) out.bytes(item);
   return out.finish();
 }
 
-export function wordsOf(value: Buffer): Buffer[] {
+export function decodeEntryFields(value: Buffer): Buffer[] {
   const input = new ByteReader(value);
-  const words: Buffer[] = [];
-  while (input.remaining > 0) words.push(input.bytes());
-  return words;
+  const fieldsAndValues: Buffer[] = [];
+  while (input.remaining > 0) fieldsAndValues.push(input.bytes());
+  return fieldsAndValues;
 }
 
 /** An id and its words, as all commands show entries. */
 export function entryReply(row: Pair): Reply {
-  return array([bulk(idText(idOfRow(row))), array(wordsOf(row.value).map(bulk))]);
+  return array([bulk(formatId(rowEntryId(row))), array(decodeEntryFields(row.value).map(bulk))]);
 }
 
 /** Ranks of rows, without the last. */
@@ -85,7 +85,7 @@ export interface RowRange {
 
 /** The range of the entries, which are the last rows. */
 export function allEntries({ rows }: Stream): RowRange {
-  return { from: rows.below(FIRST_ENTRY), to: rows.count };
+  return { from: rows.countBelow(FIRST_ENTRY), to: rows.count };
 }
 
 const FIRST_ENTRY = entryKey(0n);
@@ -98,19 +98,19 @@ export function entryCount(stream: Stream): number {
 export function entriesBetween({ rows }: Stream, { from, to }: IdRange): RowRange {
   if (from > to) return { from: 0, to: 0 };
   return {
-    from: rows.below(entryKey(from)),
-    to: to === ID_MAX ? rows.count : rows.below(entryKey(to + 1n)),
+    from: rows.countBelow(entryKey(from)),
+    to: to === ID_MAX ? rows.count : rows.countBelow(entryKey(to + 1n)),
   };
 }
 
 /** The id of the first entry; 0 where there is none. */
 export function firstId({ rows }: Stream): StreamId {
-  const first = rows.at(rows.below(FIRST_ENTRY));
-  return first === undefined ? 0n : idOfRow(first);
+  const first = rows.at(rows.countBelow(FIRST_ENTRY));
+  return first === undefined ? 0n : rowEntryId(first);
 }
 
 /** The id after which only the last entry follows, which is what `+` means to XREAD. */
-export function beforeLastEntry(stream: Stream): StreamId {
+export function idBeforeLastEntry(stream: Stream): StreamId {
   const { from, to } = allEntries(stream);
-  return from < to ? idOfRow(stream.rows.at(to - 1)!) - 1n : 0n;
+  return from < to ? rowEntryId(stream.rows.at(to - 1)!) - 1n : 0n;
 }

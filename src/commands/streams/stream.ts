@@ -7,40 +7,40 @@
 
 import { array, bulk, EMPTY_ARRAY, integer, NULL, NULL_ARRAY, type Reply } from '../../resp/reply.js';
 import type { Txn, View } from '../../slot/model/txn.js';
-import { isThere, within } from '../collections/collection.js';
-import { integerArgument, isWord } from '../core/arguments.js';
-import { traits } from '../core/command-flags.js';
-import { type Args, CommandError, type ReadRow, type WriteRow } from '../core/command-spec.js';
+import { elementsInRange, existsAs } from '../collections/collection.js';
+import { integerArgument, isKeyword } from '../core/arguments.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import { type Args, CommandError, type ReadCommand, type WriteCommand } from '../core/command-spec.js';
 import { syntaxError, wrongArity } from '../core/errors.js';
-import { DELETE_KEY, READ_KEY, SEEN_KEY, UPDATE_KEY } from '../core/key-specs.js';
+import { DELETE_KEY, INSPECT_KEY, READ_KEY, UPDATE_KEY } from '../core/key-specs.js';
 import {
+  createId,
+  formatId,
   ID_MAX,
   idArgument,
-  idOf,
-  idText,
-  msOf,
+  idMs,
+  idSequence,
   newIdArgument,
   type PartialId,
   rangeArguments,
   SEQUENCE_MAX,
   type StreamId,
-  sequenceOf,
 } from './id.js';
 import { type Idempotence, identifyMessage, parseIdempotence } from './idempotence.js';
 import { findMessage, rememberMessage } from './producer-rows.js';
 import {
-  encodeHead,
-  encodeWords,
+  encodeEntryFields,
+  encodeStreamHeader,
   entriesBetween,
   entryCount,
   entryKey,
   entryReply,
-  headOf,
-  idOfRow,
+  openStream,
   type RowRange,
-  streamAt,
+  readStreamHeader,
+  rowEntryId,
 } from './storage-format.js';
-import { type Trim, TrimOptions, trimOptions, trimStream } from './trim.js';
+import { parseTrimOptions, TrimOptionsParser, type TrimSpec, trimStream } from './trim.js';
 
 const xadd = {
   name: 'xadd',
@@ -50,40 +50,40 @@ const xadd = {
   group: 'stream',
   complexity: 'O(log(N)), and O(M) where M entries are trimmed.',
   arity: -5,
-  ...traits('stream', ['write', 'denyoom', 'fast']),
+  ...flagsAndCategories('stream', ['write', 'denyoom', 'fast']),
   keys: UPDATE_KEY,
-  validate: (args: Args) => void addOptions(args),
-  optionsLevel: (args: Args) => addOptions(args).level,
+  validate: (args: Args) => void parseAddOptions(args),
+  optionsLevel: (args: Args) => parseAddOptions(args).level,
   write(txn, args, { nowMs }) {
-    const { wanted, firstWord, onlyExisting, trim, idempotence } = addOptions(args);
-    if (!isThere(txn, args[1]!, 'stream') && onlyExisting) return NULL;
+    const { requestedId, firstFieldIndex, onlyExisting, trim, idempotence } = parseAddOptions(args);
+    if (!existsAs(txn, args[1]!, 'stream') && onlyExisting) return NULL;
     const stream = txn.editStream(args[1]!);
-    const message = idempotence && identifyMessage(idempotence, args.slice(firstWord));
+    const message = idempotence && identifyMessage(idempotence, args.slice(firstFieldIndex));
     const originalId = message && findMessage(stream, message, nowMs);
-    if (originalId !== undefined) return bulk(idText(originalId));
-    const head = headOf(stream);
-    const id = nextId(head.lastId, wanted, nowMs);
-    const entry = { key: entryKey(id), value: encodeWords(args.slice(firstWord)) };
-    stream.write([entry], encodeHead({ ...head, lastId: id, entriesAdded: head.entriesAdded + 1n }));
+    if (originalId !== undefined) return bulk(formatId(originalId));
+    const head = readStreamHeader(stream);
+    const id = nextId(head.lastId, requestedId, nowMs);
+    const entry = { key: entryKey(id), value: encodeEntryFields(args.slice(firstFieldIndex)) };
+    stream.write([entry], encodeStreamHeader({ ...head, lastId: id, entriesAdded: head.entriesAdded + 1n }));
     if (message !== undefined) rememberMessage(stream, { ...message, id }, nowMs);
     if (trim !== undefined) trimStream(stream, trim);
-    return bulk(idText(id));
+    return bulk(formatId(id));
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 interface AddOptions {
   /** undefined: `*`. */
-  readonly wanted: PartialId | undefined;
-  readonly firstWord: number;
+  readonly requestedId: PartialId | undefined;
+  readonly firstFieldIndex: number;
   readonly onlyExisting: boolean;
-  readonly trim: Trim | undefined;
+  readonly trim: TrimSpec | undefined;
   readonly idempotence: Idempotence | undefined;
   /** The feature level that these options need. */
   readonly level: number;
 }
 
-function addOptions(args: Args): AddOptions {
-  const trim = new TrimOptions();
+function parseAddOptions(args: Args): AddOptions {
+  const trim = new TrimOptionsParser();
   let onlyExisting = false;
   let idempotence: Idempotence | undefined;
   let at = 2;
@@ -94,39 +94,39 @@ function addOptions(args: Args): AddOptions {
       at += option.name === undefined ? 2 : 3;
       continue;
     }
-    const isForExisting = at < args.length && isWord(args[at]!, 'nomkstream');
-    onlyExisting ||= isForExisting;
-    const next = isForExisting ? at + 1 : trim.take(args, at);
+    const isNomkstream = at < args.length && isKeyword(args[at]!, 'nomkstream');
+    onlyExisting ||= isNomkstream;
+    const next = isNomkstream ? at + 1 : trim.parseOption(args, at);
     if (next === at) break;
     at = next;
   }
   const id = args[at];
-  const wanted = id === undefined || isWord(id, '*') ? undefined : newIdArgument(id);
-  if (wanted !== undefined && idempotence !== undefined)
+  const requestedId = id === undefined || isKeyword(id, '*') ? undefined : newIdArgument(id);
+  if (requestedId !== undefined && idempotence !== undefined)
     throw new CommandError('ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs');
   const trimmed = trim.finish();
-  const words = args.length - at - 1;
-  if (words < 2 || words % 2 === 1) throw new CommandError(wrongArity('xadd'));
-  if (wanted?.ms === 0n && (wanted.sequence ?? 0n) === 0n) {
+  const fieldArgCount = args.length - at - 1;
+  if (fieldArgCount < 2 || fieldArgCount % 2 === 1) throw new CommandError(wrongArity('xadd'));
+  if (requestedId?.ms === 0n && (requestedId.sequence ?? 0n) === 0n) {
     throw new CommandError('ERR The ID specified in XADD must be greater than 0-0');
   }
   const level = idempotence === undefined && trim.references === undefined ? 2 : 7;
-  return { wanted, firstWord: at + 1, onlyExisting, trim: trimmed, idempotence, level };
+  return { requestedId, firstFieldIndex: at + 1, onlyExisting, trim: trimmed, idempotence, level };
 }
 
 const EXHAUSTED = 'ERR The stream has exhausted the last possible ID, unable to add more items';
-const NOT_ABOVE = 'ERR The ID specified in XADD is equal or smaller than the target stream top item';
+const ID_NOT_GREATER = 'ERR The ID specified in XADD is equal or smaller than the target stream top item';
 
-function nextId(last: StreamId, wanted: PartialId | undefined, nowMs: number): StreamId {
+function nextId(last: StreamId, requestedId: PartialId | undefined, nowMs: number): StreamId {
   if (last === ID_MAX) throw new CommandError(EXHAUSTED);
-  if (wanted === undefined) {
-    const now = idOf(BigInt(nowMs), 0n);
-    return msOf(now) > msOf(last) ? now : last + 1n;
+  if (requestedId === undefined) {
+    const now = createId(BigInt(nowMs), 0n);
+    return idMs(now) > idMs(last) ? now : last + 1n;
   }
-  const { ms, sequence } = wanted;
-  const follows = sequence === 'next' && ms === msOf(last) && sequenceOf(last) < SEQUENCE_MAX;
-  const id = follows ? last + 1n : idOf(ms, typeof sequence === 'bigint' ? sequence : 0n);
-  if (id <= last) throw new CommandError(NOT_ABOVE);
+  const { ms, sequence } = requestedId;
+  const continuesSequence = sequence === 'next' && ms === idMs(last) && idSequence(last) < SEQUENCE_MAX;
+  const id = continuesSequence ? last + 1n : createId(ms, typeof sequence === 'bigint' ? sequence : 0n);
+  if (id <= last) throw new CommandError(ID_NOT_GREATER);
   return id;
 }
 
@@ -138,13 +138,13 @@ const xlen = {
   group: 'stream',
   complexity: 'O(log(N))',
   arity: 2,
-  ...traits('stream', ['readonly', 'fast']),
-  keys: SEEN_KEY,
+  ...flagsAndCategories('stream', ['readonly', 'fast']),
+  keys: INSPECT_KEY,
   read(view, args) {
-    const stream = streamAt(view, args[1]!);
+    const stream = openStream(view, args[1]!);
     return integer(stream === undefined ? 0 : entryCount(stream));
   },
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 const xrange = {
   name: 'xrange',
@@ -154,14 +154,14 @@ const xrange = {
   group: 'stream',
   complexity: 'O(log(N)+M) with M being the number of elements returned.',
   arity: -4,
-  ...traits('stream', ['readonly']),
+  ...flagsAndCategories('stream', ['readonly']),
   keys: READ_KEY,
   validate(args: Args) {
     rangeArguments(args[2]!, args[3]!);
-    countOption(args);
+    parseCountOption(args);
   },
   read: (view, args) => readRange(view, args, 'up'),
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 const xrevrange = {
   ...xrange,
@@ -169,15 +169,15 @@ const xrevrange = {
   summary: 'Returns the messages from a stream within a range of IDs in reverse order.',
   validate(args: Args) {
     rangeArguments(args[3]!, args[2]!);
-    countOption(args);
+    parseCountOption(args);
   },
   read: (view, args) => readRange(view, args, 'down'),
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
-function countOption(args: Args): number {
+function parseCountOption(args: Args): number {
   let count = Number.POSITIVE_INFINITY;
   for (let at = 4; at < args.length; at += 2) {
-    if (!isWord(args[at]!, 'count') || at + 1 === args.length) throw syntaxError();
+    if (!isKeyword(args[at]!, 'count') || at + 1 === args.length) throw syntaxError();
     count = Math.max(0, Number(integerArgument(args[at + 1]!)));
   }
   return count;
@@ -186,16 +186,16 @@ function countOption(args: Args): number {
 function readRange(view: View, args: Args, direction: 'up' | 'down'): Reply {
   const [start, end] = direction === 'up' ? [args[2]!, args[3]!] : [args[3]!, args[2]!];
   const range = rangeArguments(start, end);
-  const count = countOption(args);
-  const stream = streamAt(view, args[1]!);
+  const count = parseCountOption(args);
+  const stream = openStream(view, args[1]!);
   if (stream === undefined) return EMPTY_ARRAY;
   if (count === 0) return NULL_ARRAY;
-  const found = atMost(entriesBetween(stream, range), count, direction);
-  return array([...within(stream.rows, found, direction)].map(entryReply));
+  const ranks = limitRange(entriesBetween(stream, range), count, direction);
+  return array([...elementsInRange(stream.rows, ranks, direction)].map(entryReply));
 }
 
 /** The first ones in this direction. */
-function atMost({ from, to }: RowRange, count: number, direction: 'up' | 'down'): RowRange {
+function limitRange({ from, to }: RowRange, count: number, direction: 'up' | 'down'): RowRange {
   return direction === 'up'
     ? { from, to: Math.min(to, from + count) }
     : { from: Math.max(from, to - count), to };
@@ -209,10 +209,10 @@ const xdel = {
   group: 'stream',
   complexity: 'O(log(N)) for each single item to delete in the stream.',
   arity: -3,
-  ...traits('stream', ['write', 'fast']),
+  ...flagsAndCategories('stream', ['write', 'fast']),
   keys: DELETE_KEY,
   write(txn, args) {
-    if (!isThere(txn, args[1]!, 'stream')) return integer(0);
+    if (!existsAs(txn, args[1]!, 'stream')) return integer(0);
     return integer(
       deleteEntries(
         txn,
@@ -221,22 +221,24 @@ const xdel = {
       ),
     );
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 /** Answers how many were there. */
 export function deleteEntries(txn: Txn, key: Buffer, ids: readonly StreamId[]): number {
   const stream = txn.editStream(key);
   const keys = [...new Set(ids)].map(entryKey);
   const values = stream.rows.getAll(keys);
-  const going = keys.filter((_, i) => values[i] !== undefined).map((row) => ({ key: row, value: undefined }));
-  if (going.length === 0) return 0;
-  const head = headOf(stream);
-  const maxDeletedId = going.reduce((most, { key: row }) => {
-    const id = idOfRow({ key: row, value: row });
-    return id > most ? id : most;
+  const deletions = keys
+    .filter((_, i) => values[i] !== undefined)
+    .map((row) => ({ key: row, value: undefined }));
+  if (deletions.length === 0) return 0;
+  const head = readStreamHeader(stream);
+  const maxDeletedId = deletions.reduce((maxId, { key: row }) => {
+    const id = rowEntryId({ key: row, value: row });
+    return id > maxId ? id : maxId;
   }, head.maxDeletedId);
-  stream.write(going, encodeHead({ ...head, maxDeletedId }));
-  return going.length;
+  stream.write(deletions, encodeStreamHeader({ ...head, maxDeletedId }));
+  return deletions.length;
 }
 
 const xtrim = {
@@ -247,15 +249,15 @@ const xtrim = {
   group: 'stream',
   complexity: 'O(log(N)+M), with M being the number of evicted entries.',
   arity: -4,
-  ...traits('stream', ['write']),
+  ...flagsAndCategories('stream', ['write']),
   keys: DELETE_KEY,
-  validate: (args: Args) => void trimOptions(args),
-  optionsLevel: (args: Args) => trimOptions(args).level,
+  validate: (args: Args) => void parseTrimOptions(args),
+  optionsLevel: (args: Args) => parseTrimOptions(args).level,
   write(txn, args) {
-    const trim = trimOptions(args);
-    if (!isThere(txn, args[1]!, 'stream')) return integer(0);
+    const trim = parseTrimOptions(args);
+    if (!existsAs(txn, args[1]!, 'stream')) return integer(0);
     return integer(trimStream(txn.editStream(args[1]!), trim));
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
-export const streamRows = [xadd, xlen, xrange, xrevrange, xdel, xtrim] as const;
+export const streamCommands = [xadd, xlen, xrange, xrevrange, xdel, xtrim] as const;

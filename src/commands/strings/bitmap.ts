@@ -8,22 +8,22 @@
 import { integer, type Reply } from '../../resp/reply.js';
 import type { ReadContext, Text, Txn, View } from '../../slot/model/txn.js';
 import { maxOf } from '../../util/lists.js';
-import { mapped } from '../collections/collection.js';
-import { indexArgument, integerArgument, isWord, parseInteger } from '../core/arguments.js';
-import { traits } from '../core/command-flags.js';
-import { type Args, CommandError, type ReadRow, type WriteRow } from '../core/command-spec.js';
+import { mapIterable } from '../collections/collection.js';
+import { indexArgument, integerArgument, isKeyword, parseInteger } from '../core/arguments.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import { type Args, CommandError, type ReadCommand, type WriteCommand } from '../core/command-spec.js';
 import { syntaxError } from '../core/errors.js';
-import { followsRedis74 } from '../core/feature-levels.js';
-import { CHANGE_KEY, keyAt, keys, keysFrom, READ_KEY } from '../core/key-specs.js';
+import { usesRedis74Behavior } from '../core/feature-levels.js';
+import { keyAt, keys, keysFrom, READ_KEY, READ_UPDATE_KEY } from '../core/key-specs.js';
 import { plainString } from './string.js';
-import { editTextAt, stringAt, textAt, valueBytesMax, wholeString } from './value.js';
+import { editString, getStringRecord, openString, stringRecordBytes, valueBytesMax } from './value.js';
 
-const READ = { group: 'bitmap', ...traits('bitmap', ['readonly']), keys: READ_KEY } as const;
+const READ_SPEC = { group: 'bitmap', ...flagsAndCategories('bitmap', ['readonly']), keys: READ_KEY } as const;
 const BAD_OFFSET = 'ERR bit offset is not an integer or out of range';
 const BAD_BIT = 'ERR bit is not an integer or out of range';
 
 /** Where `bits` bits at this offset are still within the longest string. */
-export function bitOffset(bytes: Buffer, scale = 1, bits = 1): number {
+export function parseBitOffset(bytes: Buffer, scale = 1, bits = 1): number {
   const offset = Number(integerArgument(bytes, BAD_OFFSET)) * scale;
   if (offset < 0 || offset + bits > valueBytesMax * 8) throw new CommandError(BAD_OFFSET);
   return offset;
@@ -36,15 +36,15 @@ const getbit = {
   level: 2,
   complexity: 'O(1)',
   arity: 3,
-  ...READ,
-  ...traits('bitmap', ['readonly', 'fast']),
-  validate: (args: Args) => void bitOffset(args[2]!),
+  ...READ_SPEC,
+  ...flagsAndCategories('bitmap', ['readonly', 'fast']),
+  validate: (args: Args) => void parseBitOffset(args[2]!),
   read(view, args) {
-    const offset = bitOffset(args[2]!);
-    const text = textAt(view, args[1]!);
+    const offset = parseBitOffset(args[2]!);
+    const text = openString(view, args[1]!);
     return integer(text === undefined ? 0 : bitAt(byteAt(text, Math.floor(offset / 8)), offset));
   },
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 function byteAt(text: Text, at: number): number {
   return at < text.length ? text.slice(at, at + 1)[0]! : 0;
@@ -62,16 +62,16 @@ const setbit = {
   group: 'bitmap',
   complexity: 'O(1), and what lies between the end of the string and the bit.',
   arity: 4,
-  ...traits('bitmap', ['write', 'denyoom']),
-  keys: CHANGE_KEY,
+  ...flagsAndCategories('bitmap', ['write', 'denyoom']),
+  keys: READ_UPDATE_KEY,
   validate(args: Args) {
-    bitOffset(args[2]!);
+    parseBitOffset(args[2]!);
     bitArgument(args[3]!);
   },
   write(txn, args) {
-    const offset = bitOffset(args[2]!);
+    const offset = parseBitOffset(args[2]!);
     const bit = bitArgument(args[3]!);
-    const text = editTextAt(txn, args[1]!);
+    const text = editString(txn, args[1]!);
     const at = Math.floor(offset / 8);
     const byte = byteAt(text, at);
     const old = bitAt(byte, offset);
@@ -79,7 +79,7 @@ const setbit = {
       text.write(at, Buffer.of(byte ^ ((old ^ bit) << (7 - (offset % 8)))));
     return integer(old);
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 function bitArgument(bytes: Buffer): number {
   const bit = parseInteger(bytes);
@@ -95,8 +95,8 @@ interface BitRange {
 
 /** `start` and `end` in the unit given, BYTE unless BIT; negative ones count from the end. */
 function bitRange(lengthBytes: number, start: number, end: number, unit: Buffer | undefined): BitRange {
-  const isBits = unit !== undefined && isWord(unit, 'bit');
-  if (!isBits && unit !== undefined && !isWord(unit, 'byte')) throw syntaxError();
+  const isBits = unit !== undefined && isKeyword(unit, 'bit');
+  if (!isBits && unit !== undefined && !isKeyword(unit, 'byte')) throw syntaxError();
   const total = isBits ? lengthBytes * 8 : lengthBytes;
   const first = Math.max(0, start < 0 ? start + total : start);
   const last = Math.min(total - 1, Math.max(0, end < 0 ? end + total : end));
@@ -110,28 +110,28 @@ const bitcount = {
   level: 2,
   complexity: 'O(N) where N is the length of the range.',
   arity: -2,
-  ...READ,
+  ...READ_SPEC,
   read: runBitcount,
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 /** Entries below `REDIS_74_LEVEL` check the arguments only if the key exists. */
 function runBitcount(view: View, args: Args, ctx: ReadContext): Reply {
-  if (args.length > 2 && followsRedis74(ctx)) {
+  if (args.length > 2 && usesRedis74Behavior(ctx)) {
     if (args.length < 4 || args.length > 5) throw syntaxError();
     bitRange(0, indexArgument(args[2]!), indexArgument(args[3]!), args[4]);
   }
-  const text = textAt(view, args[1]!);
+  const text = openString(view, args[1]!);
   if (text === undefined) return integer(0);
   if (args.length === 2) return integer(countBits(text.slice(0, text.length)));
   if (args.length < 4 || args.length > 5) throw syntaxError();
   const [start, end] = [indexArgument(args[2]!), indexArgument(args[3]!)];
   if (start < 0 && end < 0 && start > end) return integer(0);
   const { from, to } = bitRange(text.length, start, end, args[4]);
-  return integer(from > to ? 0 : countBits(within(text, { from, to }, 0)));
+  return integer(from > to ? 0 : countBits(maskedBytes(text, { from, to }, 0)));
 }
 
 /** The bytes of a range that is not empty; bits beside it are as `filler`. */
-function within(text: Text, { from, to }: BitRange, filler: 0 | 1): Buffer {
+function maskedBytes(text: Text, { from, to }: BitRange, filler: 0 | 1): Buffer {
   const bytes = Buffer.from(text.slice(Math.floor(from / 8), Math.floor(to / 8) + 1));
   const before = (0xff00 >> (from % 8)) & 0xff;
   const after = 0x7f >> (to % 8);
@@ -147,7 +147,7 @@ function within(text: Text, { from, to }: BitRange, filler: 0 | 1): Buffer {
 }
 
 /** The bytes in whole words, zeros at the end. */
-function wordsOf(bytes: Buffer, lengthBytes = bytes.length): Int32Array {
+function toInt32Array(bytes: Buffer, lengthBytes = bytes.length): Int32Array {
   const words = new Int32Array(Math.ceil(lengthBytes / 4));
   Buffer.from(words.buffer).set(bytes);
   return words;
@@ -155,7 +155,7 @@ function wordsOf(bytes: Buffer, lengthBytes = bytes.length): Int32Array {
 
 function countBits(bytes: Buffer): number {
   let count = 0;
-  for (const word of wordsOf(bytes)) {
+  for (const word of toInt32Array(bytes)) {
     // Sums of neighbours: two bits, four, eight, then all bytes by one product.
     let sums = word - ((word >>> 1) & 0x55555555);
     sums = (sums & 0x33333333) + ((sums >>> 2) & 0x33333333);
@@ -172,12 +172,12 @@ const bitpos = {
   level: 2,
   complexity: 'O(N) where N is the number of bytes before the bit.',
   arity: -3,
-  ...READ,
-  validate: (args: Args) => void wantedBit(args[2]!),
+  ...READ_SPEC,
+  validate: (args: Args) => void parseSearchBit(args[2]!),
   read: runBitpos,
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
-function wantedBit(bytes: Buffer): 0 | 1 {
+function parseSearchBit(bytes: Buffer): 0 | 1 {
   const bit = integerArgument(bytes);
   if (bit !== 0 && bit !== 1) throw new CommandError('ERR The bit argument must be 1 or 0.');
   return bit;
@@ -185,13 +185,13 @@ function wantedBit(bytes: Buffer): 0 | 1 {
 
 /** Beyond the string there are zeros, unless the range ends by itself. */
 function runBitpos(view: View, args: Args, ctx: ReadContext): Reply {
-  const bit = wantedBit(args[2]!);
-  if (args.length > 3 && followsRedis74(ctx)) {
+  const bit = parseSearchBit(args[2]!);
+  if (args.length > 3 && usesRedis74Behavior(ctx)) {
     if (args.length > 6) throw syntaxError();
     bitRange(0, indexArgument(args[3]!), 0, args[5]);
     if (args[4] !== undefined) indexArgument(args[4]);
   }
-  const text = textAt(view, args[1]!);
+  const text = openString(view, args[1]!);
   if (text === undefined) return integer(bit === 1 ? -1 : 0);
   if (args.length > 6) throw syntaxError();
   const start = args[3] === undefined ? 0 : indexArgument(args[3]);
@@ -204,15 +204,15 @@ function runBitpos(view: View, args: Args, ctx: ReadContext): Reply {
   return integer(found ?? (bit === 0 && args[4] === undefined ? text.length * 8 : -1));
 }
 
-const FIRST_SEARCHED_BITS = 8 * 4096;
+const INITIAL_SEARCH_BITS = 8 * 4096;
 
 function findBit(text: Text, { from, to }: BitRange, bit: 0 | 1): number | undefined {
   const skipped = bit === 1 ? 0 : 0xff;
   let start = from;
-  for (let bits = FIRST_SEARCHED_BITS; start <= to; bits *= 4) {
+  for (let bits = INITIAL_SEARCH_BITS; start <= to; bits *= 4) {
     const firstByte = Math.floor(start / 8);
     const end = Math.min(to, firstByte * 8 + bits - 1);
-    const bytes = within(text, { from: start, to: end }, bit === 1 ? 0 : 1);
+    const bytes = maskedBytes(text, { from: start, to: end }, bit === 1 ? 0 : 1);
     const at = bytes.findIndex((byte) => byte !== skipped);
     if (at >= 0) return (firstByte + at) * 8 + Math.clz32(bytes[at]! ^ skipped) - 24;
     start = end + 1;
@@ -230,12 +230,12 @@ interface Operation {
 }
 
 /** Folds each source into the first. */
-function folding(fold: Combine): Operation {
+function foldOperation(fold: Combine): Operation {
   return { level: 2, sourcesMin: 1, combine: (first, others) => foldInto(first, others, fold) };
 }
 
 /** Combines the first source with the union of the others. */
-function againstUnion(finish: Combine): Operation {
+function unionOperation(finish: Combine): Operation {
   return {
     level: 7,
     sourcesMin: 2,
@@ -264,13 +264,13 @@ function keepUnique(result: Int32Array, others: Iterable<Int32Array>): void {
 }
 
 const OPERATIONS: Readonly<Record<string, Operation>> = {
-  and: folding((left, right) => left & right),
-  or: folding((left, right) => left | right),
-  xor: folding((left, right) => left ^ right),
+  and: foldOperation((left, right) => left & right),
+  or: foldOperation((left, right) => left | right),
+  xor: foldOperation((left, right) => left ^ right),
   not: { level: 2, sourcesMin: 1, combine: (first) => foldInto(first, [first], (word) => ~word) },
-  diff: againstUnion((first, union) => first & ~union),
-  diff1: againstUnion((first, union) => ~first & union),
-  andor: againstUnion((first, union) => first & union),
+  diff: unionOperation((first, union) => first & ~union),
+  diff1: unionOperation((first, union) => ~first & union),
+  andor: unionOperation((first, union) => first & union),
   one: { level: 7, sourcesMin: 1, combine: keepUnique },
 };
 
@@ -282,15 +282,15 @@ const bitop = {
   group: 'bitmap',
   complexity: 'O(N) where N is the length of all strings.',
   arity: -4,
-  ...traits('bitmap', ['write', 'denyoom']),
+  ...flagsAndCategories('bitmap', ['write', 'denyoom']),
   keys: keys(keyAt(2, 'OW', 'update'), keysFrom(3, 'RO', 'access')),
-  validate: (args: Args) => void operationOf(args),
-  optionsLevel: (args: Args) => operationOf(args).level,
+  validate: (args: Args) => void parseOperation(args),
+  optionsLevel: (args: Args) => parseOperation(args).level,
   write: runBitop,
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
-function operationOf(args: Args): Operation {
-  const named = Object.entries(OPERATIONS).find(([name]) => isWord(args[1]!, name));
+function parseOperation(args: Args): Operation {
+  const named = Object.entries(OPERATIONS).find(([name]) => isKeyword(args[1]!, name));
   if (named === undefined) throw syntaxError();
   const [name, operation] = named;
   const sources = args.length - 3;
@@ -302,27 +302,27 @@ function operationOf(args: Args): Operation {
 }
 
 function runBitop(txn: Txn, args: Args): Reply {
-  const operation = operationOf(args);
+  const operation = parseOperation(args);
   const sources = args.slice(3);
   txn.prefetch(args.slice(2));
-  const records = sources.map((key) => stringAt(txn, key));
+  const records = sources.map((key) => getStringRecord(txn, key));
   txn.prefetchTexts(sources);
   const texts = records.map((record, at) =>
-    record === undefined ? Buffer.alloc(0) : wholeString(txn, sources[at]!, record),
+    record === undefined ? Buffer.alloc(0) : stringRecordBytes(txn, sources[at]!, record),
   );
   const lengthBytes = maxOf(texts.map((text) => text.length));
   if (lengthBytes === 0) txn.delete(args[2]!);
-  else txn.put(args[2]!, plainString(combined(texts, lengthBytes, operation)));
+  else txn.put(args[2]!, plainString(combineStrings(texts, lengthBytes, operation)));
   return integer(lengthBytes);
 }
 
-function combined(texts: readonly Buffer[], lengthBytes: number, operation: Operation): Buffer {
-  const result = wordsOf(texts[0]!, lengthBytes);
+function combineStrings(texts: readonly Buffer[], lengthBytes: number, operation: Operation): Buffer {
+  const result = toInt32Array(texts[0]!, lengthBytes);
   operation.combine(
     result,
-    mapped(texts.slice(1), (text) => wordsOf(text, lengthBytes)),
+    mapIterable(texts.slice(1), (text) => toInt32Array(text, lengthBytes)),
   );
   return Buffer.from(result.buffer, 0, lengthBytes);
 }
 
-export const bitmapRows = [getbit, setbit, bitcount, bitpos, bitop] as const;
+export const bitmapCommands = [getbit, setbit, bitcount, bitpos, bitop] as const;

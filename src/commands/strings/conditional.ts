@@ -6,18 +6,18 @@
 import { bulk, integer, NULL } from '../../resp/reply.js';
 import type { Txn } from '../../slot/model/txn.js';
 import { integerArgument } from '../core/arguments.js';
-import { traits } from '../core/command-flags.js';
-import { type Args, CommandError, type ReadRow, type WriteRow } from '../core/command-spec.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import { type Args, CommandError, type ReadCommand, type WriteCommand } from '../core/command-spec.js';
 import { wrongArity } from '../core/errors.js';
 import { countedKeys, DELETE_KEY, keys, READ_KEY } from '../core/key-specs.js';
-import { positiveExpireAt } from '../keys/expire-time.js';
-import { type Comparison, comparisonHolds, comparisonOf, digestText } from './comparison.js';
-import { type SetOptions, setOptions } from './string.js';
-import { bytesAt, checkValueLength } from './value.js';
+import { parsePositiveExpireAt } from '../keys/expire-time.js';
+import { type Comparison, comparisonHolds, hexDigest, parseComparison } from './comparison.js';
+import { parseSetOptions, type SetOptions } from './string.js';
+import { checkValueLength, readString } from './value.js';
 
-const DELETING = {
+const DELETE_SPEC = {
   group: 'string',
-  ...traits('string', ['write', 'fast']),
+  ...flagsAndCategories('string', ['write', 'fast']),
   keys: DELETE_KEY,
 } as const;
 
@@ -34,9 +34,9 @@ const delifeq = {
   level: 2,
   complexity: 'O(N) where N is the length of the value.',
   arity: 3,
-  ...DELETING,
-  write: (txn, args) => integer(deleteIf(txn, args[1]!, { word: 'ifeq', value: args[2]! })),
-} as const satisfies WriteRow;
+  ...DELETE_SPEC,
+  write: (txn, args) => integer(deleteIf(txn, args[1]!, { keyword: 'ifeq', value: args[2]! })),
+} as const satisfies WriteCommand;
 
 const delex = {
   name: 'delex',
@@ -46,15 +46,15 @@ const delex = {
   level: 2,
   complexity: 'O(1) without a condition, else O(N) where N is the length of the value.',
   arity: -2,
-  ...DELETING,
-  validate: (args: Args) => void deleteCondition(args),
-  write: (txn, args) => integer(deleteIf(txn, args[1]!, deleteCondition(args))),
-} as const satisfies WriteRow;
+  ...DELETE_SPEC,
+  validate: (args: Args) => void parseDeleteCondition(args),
+  write: (txn, args) => integer(deleteIf(txn, args[1]!, parseDeleteCondition(args))),
+} as const satisfies WriteCommand;
 
-function deleteCondition(args: Args): Comparison | undefined {
+function parseDeleteCondition(args: Args): Comparison | undefined {
   if (args.length === 2) return undefined;
   if (args.length !== 4) throw new CommandError(wrongArity('delex'));
-  const comparison = comparisonOf(args[2]!, args[3]);
+  const comparison = parseComparison(args[2]!, args[3]);
   if (comparison === undefined) {
     throw new CommandError('ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE');
   }
@@ -69,13 +69,13 @@ const digest = {
   group: 'string',
   complexity: 'O(N) where N is the length of the value.',
   arity: 2,
-  ...traits('string', ['readonly', 'fast']),
+  ...flagsAndCategories('string', ['readonly', 'fast']),
   keys: READ_KEY,
   read(view, args) {
-    const bytes = bytesAt(view, args[1]!);
-    return bytes === undefined ? NULL : bulk(digestText(bytes));
+    const bytes = readString(view, args[1]!);
+    return bytes === undefined ? NULL : bulk(hexDigest(bytes));
   },
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 const msetex = {
   name: 'msetex',
@@ -86,42 +86,43 @@ const msetex = {
   group: 'string',
   complexity: 'O(N) where N is the number of keys to set.',
   arity: -4,
-  ...traits('string', ['write', 'denyoom']),
+  ...flagsAndCategories('string', ['write', 'denyoom']),
   keys: keys(countedKeys(1, ['OW', 'update'], 2)),
-  validate: (args: Args) => void msetexArguments(args),
+  validate: (args: Args) => void parseMsetexArguments(args),
   write(txn, args, { nowMs }) {
-    const { pairs, options } = msetexArguments(args);
+    const { pairs, options } = parseMsetexArguments(args);
     const { condition, expiry } = options;
     txn.prefetch(pairs.map(([key]) => key));
-    const fits = ([key]: readonly [Buffer, Buffer]): boolean =>
+    const meetsCondition = ([key]: readonly [Buffer, Buffer]): boolean =>
       (txn.get(key) !== undefined) === (condition === 'present');
-    if (condition !== 'none' && !pairs.every(fits)) return integer(0);
-    const dueMs = expiry && positiveExpireAt(expiry.time, expiry.unit, nowMs, 'msetex');
+    if (condition !== 'none' && !pairs.every(meetsCondition)) return integer(0);
+    const requestedExpiryMs = expiry && parsePositiveExpireAt(expiry.time, expiry.unit, nowMs, 'msetex');
     for (const [key, value] of pairs) {
-      const expireAtMs = options.keepExpiry ? txn.get(key)?.expireAtMs : dueMs;
+      const expireAtMs = options.keepExpiry ? txn.get(key)?.expireAtMs : requestedExpiryMs;
       if (expireAtMs !== undefined && expireAtMs <= nowMs) txn.delete(key);
       else txn.put(key, { kind: 'string', value, expireAtMs });
     }
     return integer(1);
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
-interface Values {
+interface MsetexArguments {
   readonly pairs: readonly (readonly [key: Buffer, value: Buffer])[];
   readonly options: SetOptions;
 }
 
 /** `numkeys key value ...`, then SET's options but those that concern one old value. */
-export function msetexArguments(args: Args): Values {
+export function parseMsetexArguments(args: Args): MsetexArguments {
   const count = Number(integerArgument(args[1]!, 'ERR invalid numkeys value'));
   if (count < 1) throw new CommandError('ERR invalid numkeys value');
   const end = 2 + count * 2;
   if (end > args.length) throw new CommandError('ERR wrong number of key-value pairs');
-  const options = setOptions([...args.slice(0, 3), ...args.slice(end)], 'many');
-  if (options.expiry !== undefined) positiveExpireAt(options.expiry.time, options.expiry.unit, 0, 'msetex');
+  const options = parseSetOptions([...args.slice(0, 3), ...args.slice(end)], 'many');
+  if (options.expiry !== undefined)
+    parsePositiveExpireAt(options.expiry.time, options.expiry.unit, 0, 'msetex');
   const pairs = Array.from({ length: count }, (_, at) => [args[2 + at * 2]!, args[3 + at * 2]!] as const);
   for (const [, value] of pairs) checkValueLength(value.length);
   return { pairs, options };
 }
 
-export const stringNewerRows = [delifeq, delex, digest, msetex] as const;
+export const stringConditionalCommands = [delifeq, delex, digest, msetex] as const;

@@ -11,7 +11,7 @@
  */
 
 import { murmur64 } from '../util/murmur.js';
-import { estimate } from './hll-estimate.js';
+import { estimateCardinality } from './hll-estimate.js';
 
 const MAGIC = Buffer.from('HYLL');
 const HEADER_BYTES = 16;
@@ -25,11 +25,11 @@ const SPARSE_VALUE_MAX = 32;
 const LONG_RUN_MIN = 65;
 const STALE = 0x80;
 /** With more elements than this all registers are unpacked once. */
-const FEW_ELEMENTS = 8;
+const IN_PLACE_ELEMENTS_MAX = 8;
 
 export type Registers = Uint8Array;
 
-export function noRegisters(): Registers {
+export function emptyRegisters(): Registers {
   return new Uint8Array(REGISTERS);
 }
 
@@ -44,19 +44,19 @@ export function isDense(bytes: Buffer): boolean {
 }
 
 /** undefined where the runs don't make up all registers. */
-export function registersOf(bytes: Buffer): Registers | undefined {
-  const registers = noRegisters();
-  return raiseAll(registers, bytes) ? registers : undefined;
+export function decodeRegisters(bytes: Buffer): Registers | undefined {
+  const registers = emptyRegisters();
+  return mergeRegisters(registers, bytes) ? registers : undefined;
 }
 
 /** Raises each register to that of the sketch; false where it is damaged. */
-export function raiseAll(registers: Registers, bytes: Buffer): boolean {
-  if (!isDense(bytes)) return raiseRuns(registers, bytes);
+export function mergeRegisters(registers: Registers, bytes: Buffer): boolean {
+  if (!isDense(bytes)) return mergeSparseRegisters(registers, bytes);
   // Three bytes hold four registers.
   for (let index = 0, at = HEADER_BYTES; index < REGISTERS; index += 4, at += 3) {
-    const four = bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16);
+    const packedRegisters = bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16);
     for (let i = 0; i < 4; i++) {
-      const value = (four >> (6 * i)) & 63;
+      const value = (packedRegisters >> (6 * i)) & 63;
       if (value > registers[index + i]!) registers[index + i] = value;
     }
   }
@@ -64,7 +64,7 @@ export function raiseAll(registers: Registers, bytes: Buffer): boolean {
 }
 
 /** Goes over the runs of a sparse one. */
-export class Runs {
+export class RunIterator {
   /** The run's bytes, ... */
   at = HEADER_BYTES;
   end = HEADER_BYTES;
@@ -95,8 +95,8 @@ export class Runs {
   }
 }
 
-function raiseRuns(registers: Registers, bytes: Buffer): boolean {
-  const runs = new Runs(bytes);
+function mergeSparseRegisters(registers: Registers, bytes: Buffer): boolean {
+  const runs = new RunIterator(bytes);
   while (runs.next()) {
     if (runs.to > REGISTERS) return false;
     if (runs.value === 0) continue;
@@ -107,13 +107,13 @@ function raiseRuns(registers: Registers, bytes: Buffer): boolean {
   return runs.to === REGISTERS;
 }
 
-function denseAt(bytes: Buffer, index: number): number {
+function getDenseRegister(bytes: Buffer, index: number): number {
   const bit = index * 6;
   const at = HEADER_BYTES + (bit >> 3);
   return ((bytes[at]! | ((bytes[at + 1] ?? 0) << 8)) >> (bit & 7)) & 63;
 }
 
-function putDense(bytes: Buffer, index: number, value: number): void {
+function setDenseRegister(bytes: Buffer, index: number, value: number): void {
   const bit = index * 6;
   const at = HEADER_BYTES + (bit >> 3);
   const shift = bit & 7;
@@ -122,19 +122,19 @@ function putDense(bytes: Buffer, index: number, value: number): void {
 }
 
 /** Dense where it has to be, or already was. */
-export function sketchOf(registers: Registers, wasDense: boolean): Buffer {
-  const runs = wasDense ? undefined : runsOf(registers);
-  if (runs !== undefined) return Buffer.concat([header(1), Buffer.from(runs)]);
+export function encodeSketch(registers: Registers, wasDense: boolean): Buffer {
+  const runs = wasDense ? undefined : encodeRuns(registers);
+  if (runs !== undefined) return Buffer.concat([createHeader(1), Buffer.from(runs)]);
   const bytes = Buffer.alloc(DENSE_BYTES);
-  header(0).copy(bytes);
+  createHeader(0).copy(bytes);
   for (let index = 0; index < REGISTERS; index++) {
-    if (registers[index] !== 0) putDense(bytes, index, registers[index]!);
+    if (registers[index] !== 0) setDenseRegister(bytes, index, registers[index]!);
   }
   return bytes;
 }
 
 /** Without a cardinality: nobody has asked yet. */
-function header(encoding: 0 | 1): Buffer {
+function createHeader(encoding: 0 | 1): Buffer {
   const bytes = Buffer.alloc(HEADER_BYTES);
   MAGIC.copy(bytes);
   bytes[4] = encoding;
@@ -143,7 +143,7 @@ function header(encoding: 0 | 1): Buffer {
 }
 
 /** undefined where they are too many, or a value is too large. */
-function runsOf(registers: Registers): number[] | undefined {
+function encodeRuns(registers: Registers): number[] | undefined {
   const runs: number[] = [];
   for (let from = 0, to = 1; from < REGISTERS; from = to++) {
     const value = registers[from]!;
@@ -157,8 +157,8 @@ function runsOf(registers: Registers): number[] | undefined {
 /** So many registers of one value; maybe none. */
 function pushRuns(runs: number[], value: number, count: number): void {
   if (value > 0) {
-    for (let left = count; left > 0; left -= 4)
-      runs.push(0x80 | ((value - 1) << 2) | (Math.min(left, 4) - 1));
+    for (let remaining = count; remaining > 0; remaining -= 4)
+      runs.push(0x80 | ((value - 1) << 2) | (Math.min(remaining, 4) - 1));
   } else if (count >= LONG_RUN_MIN) {
     runs.push(0x40 | ((count - 1) >> 8), (count - 1) & 0xff);
   } else if (count > 0) {
@@ -166,7 +166,7 @@ function pushRuns(runs: number[], value: number, count: number): void {
   }
 }
 
-export const EMPTY_SKETCH = sketchOf(noRegisters(), false);
+export const EMPTY_SKETCH = encodeSketch(emptyRegisters(), false);
 
 /** What an element does: raises one register. */
 export interface Observation {
@@ -175,28 +175,28 @@ export interface Observation {
 }
 
 /** The sketch with these elements seen; the very same bytes where nothing is new, undefined where it is damaged. */
-export function withElements(bytes: Buffer, elements: readonly Buffer[]): Buffer | undefined {
-  const seen = elements.map(observe);
-  if (isDense(bytes)) return withRaisedDense(bytes, seen);
-  const sparse = seen.length <= FEW_ELEMENTS ? withRaisedRuns(bytes, seen) : undefined;
+export function addElements(bytes: Buffer, elements: readonly Buffer[]): Buffer | undefined {
+  const observations = elements.map(observe);
+  if (isDense(bytes)) return updateDense(bytes, observations);
+  const sparse = observations.length <= IN_PLACE_ELEMENTS_MAX ? updateSparse(bytes, observations) : undefined;
   if (sparse !== undefined) return sparse;
-  const registers = registersOf(bytes);
+  const registers = decodeRegisters(bytes);
   if (registers === undefined) return undefined;
   let changed = false;
-  for (const { index, rank } of seen) {
+  for (const { index, rank } of observations) {
     if (registers[index]! >= rank) continue;
     registers[index] = rank;
     changed = true;
   }
-  return changed ? sketchOf(registers, false) : bytes;
+  return changed ? encodeSketch(registers, false) : bytes;
 }
 
 /** undefined where it can't stay sparse, or is damaged. */
-function withRaisedRuns(bytes: Buffer, seen: readonly Observation[]): Buffer | undefined {
+function updateSparse(bytes: Buffer, observations: readonly Observation[]): Buffer | undefined {
   let changed: Buffer | undefined = bytes;
-  for (const one of seen) {
-    if (changed === undefined || one.rank > SPARSE_VALUE_MAX) return undefined;
-    changed = withRaisedRun(changed, one);
+  for (const observation of observations) {
+    if (changed === undefined || observation.rank > SPARSE_VALUE_MAX) return undefined;
+    changed = updateSparseRegister(changed, observation);
   }
   return changed === undefined || changed.length > SPARSE_BYTES_MAX ? undefined : changed;
 }
@@ -205,8 +205,8 @@ function withRaisedRuns(bytes: Buffer, seen: readonly Observation[]): Buffer | u
  * Only the runs around the register are written anew: those of its old value, and of its new one where that stands before or behind them, so
  * that the bytes are the same as if all had been.
  */
-function withRaisedRun(bytes: Buffer, { index, rank }: Observation): Buffer | undefined {
-  const runs = new Runs(bytes);
+function updateSparseRegister(bytes: Buffer, { index, rank }: Observation): Buffer | undefined {
+  const runs = new RunIterator(bytes);
   let [at, from, value] = [0, 0, -1];
   let [atBefore, fromBefore, before] = [0, 0, -1];
   while (runs.to <= index) {
@@ -230,16 +230,16 @@ function withRaisedRun(bytes: Buffer, { index, rank }: Observation): Buffer | un
   );
   pushRuns(written, value, to - index - 1);
   const first = bytes.subarray(HEADER_BYTES, isJoiningBefore ? atBefore : at);
-  return Buffer.concat([header(1), first, Buffer.from(written), bytes.subarray(end.at)]);
+  return Buffer.concat([createHeader(1), first, Buffer.from(written), bytes.subarray(end.at)]);
 }
 
 /** Only the registers that are raised are touched. */
-function withRaisedDense(bytes: Buffer, seen: readonly Observation[]): Buffer {
+function updateDense(bytes: Buffer, observations: readonly Observation[]): Buffer {
   let changed = bytes;
-  for (const { index, rank } of seen) {
-    if (denseAt(changed, index) >= rank) continue;
+  for (const { index, rank } of observations) {
+    if (getDenseRegister(changed, index) >= rank) continue;
     if (changed === bytes) changed = Buffer.from(bytes);
-    putDense(changed, index, rank);
+    setDenseRegister(changed, index, rank);
   }
   if (changed !== bytes) changed[HEADER_BYTES - 1]! |= STALE;
   return changed;
@@ -262,30 +262,30 @@ function trailingZeros(bits: number): number {
 const [SEED_HIGH, SEED_LOW] = [0, 0xadc83b19];
 
 /** What Redis has computed already, where nothing was added since. */
-export function knownCardinality(bytes: Buffer): number | undefined {
+export function cachedCardinality(bytes: Buffer): number | undefined {
   return bytes[HEADER_BYTES - 1]! >= STALE ? undefined : Number(bytes.readBigUInt64LE(HEADER_BYTES - 8));
 }
 
 /** What six bits hold. */
-const VALUES = 64;
+const REGISTER_VALUES = 64;
 
 export function cardinality(registers: Registers): number {
-  const counts = new Uint32Array(VALUES);
+  const counts = new Uint32Array(REGISTER_VALUES);
   // With few elements nearly all registers are zeros: they are looked at four at a time.
-  const fours = new Uint32Array(registers.buffer, registers.byteOffset, REGISTERS / 4);
-  for (let at = 0; at < fours.length; at++) {
-    const four = fours[at]!;
-    if (four === 0) counts[0]! += 4;
-    else for (let shift = 0; shift < 32; shift += 8) counts[(four >>> shift) & 255]!++;
+  const packedWords = new Uint32Array(registers.buffer, registers.byteOffset, REGISTERS / 4);
+  for (let at = 0; at < packedWords.length; at++) {
+    const packedRegisters = packedWords[at]!;
+    if (packedRegisters === 0) counts[0]! += 4;
+    else for (let shift = 0; shift < 32; shift += 8) counts[(packedRegisters >>> shift) & 255]!++;
   }
-  return estimate(counts, REGISTERS, RANK_BITS);
+  return estimateCardinality(counts, REGISTERS, RANK_BITS);
 }
 
 /** The cardinality of one sketch, whose runs say how many registers have a value; undefined where it is damaged. */
-export function cardinalityOf(bytes: Buffer): number | undefined {
-  if (isDense(bytes)) return cardinality(registersOf(bytes)!);
-  const counts = new Uint32Array(VALUES);
-  const runs = new Runs(bytes);
+export function sketchCardinality(bytes: Buffer): number | undefined {
+  if (isDense(bytes)) return cardinality(decodeRegisters(bytes)!);
+  const counts = new Uint32Array(REGISTER_VALUES);
+  const runs = new RunIterator(bytes);
   while (runs.next()) counts[runs.value]! += runs.to - runs.from;
-  return runs.to === REGISTERS ? estimate(counts, REGISTERS, RANK_BITS) : undefined;
+  return runs.to === REGISTERS ? estimateCardinality(counts, REGISTERS, RANK_BITS) : undefined;
 }

@@ -9,7 +9,7 @@
 const ALPHA = 0.7213475204444817;
 
 /** `highest`: the largest value that a register can have, less one. */
-export function estimate(counts: Uint32Array, registers: number, highest: number): number {
+export function estimateCardinality(counts: Uint32Array, registers: number, highest: number): number {
   let z = registers * tau((registers - counts[highest + 1]!) / registers);
   for (let value = highest; value >= 1; value--) z = (z + counts[value]!) * 0.5;
   z += registers * sigma(counts[0]! / registers);
@@ -17,13 +17,13 @@ export function estimate(counts: Uint32Array, registers: number, highest: number
 }
 
 /** For registers that are full. */
-function tau(share: number): number {
-  if (share === 0 || share === 1) return 0;
-  let x = share;
+function tau(fraction: number): number {
+  if (fraction === 0 || fraction === 1) return 0;
+  let x = fraction;
   let weight = 1;
   let sum = 1 - x;
-  for (let before = Number.NaN; before !== sum; ) {
-    before = sum;
+  for (let previous = Number.NaN; previous !== sum; ) {
+    previous = sum;
     x = Math.sqrt(x);
     weight *= 0.5;
     sum -= (1 - x) * (1 - x) * weight;
@@ -32,13 +32,13 @@ function tau(share: number): number {
 }
 
 /** For registers that are empty. */
-function sigma(share: number): number {
-  if (share === 1) return Number.POSITIVE_INFINITY;
-  let x = share;
+function sigma(fraction: number): number {
+  if (fraction === 1) return Number.POSITIVE_INFINITY;
+  let x = fraction;
   let weight = 1;
   let sum = x;
-  for (let before = Number.NaN; before !== sum; ) {
-    before = sum;
+  for (let previous = Number.NaN; previous !== sum; ) {
+    previous = sum;
     x *= x;
     sum += x * weight;
     weight += weight;

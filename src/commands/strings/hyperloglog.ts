@@ -5,38 +5,38 @@
  */
 import { integer, OK, type Reply } from '../../resp/reply.js';
 import type { StringRecord, Txn, View } from '../../slot/model/txn.js';
-import { traits } from '../core/command-flags.js';
-import { type Args, CommandError, type ReadRow, type WriteRow } from '../core/command-spec.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import { type Args, CommandError, type ReadCommand, type WriteCommand } from '../core/command-spec.js';
 import { INSERT_KEY, keyAt, keys, keysFrom } from '../core/key-specs.js';
 import {
+  addElements,
+  cachedCardinality,
   cardinality,
-  cardinalityOf,
   EMPTY_SKETCH,
+  emptyRegisters,
+  encodeSketch,
   isDense,
   isSketch,
-  knownCardinality,
-  noRegisters,
+  mergeRegisters,
   type Registers,
-  raiseAll,
-  sketchOf,
-  withElements,
+  sketchCardinality,
 } from './hll-encoding.js';
 import { plainString } from './string.js';
-import { stringAt, wholeString } from './value.js';
+import { getStringRecord, stringRecordBytes } from './value.js';
 
-export const DAMAGED = 'INVALIDOBJ Corrupted HLL object detected';
+export const CORRUPT_HLL = 'INVALIDOBJ Corrupted HLL object detected';
 
-export function sketchAt(view: View, key: Buffer): Buffer | undefined {
-  const record = stringAt(view, key);
+export function readSketch(view: View, key: Buffer): Buffer | undefined {
+  const record = getStringRecord(view, key);
   if (record === undefined) return undefined;
-  const bytes = wholeString(view, key, record);
+  const bytes = stringRecordBytes(view, key, record);
   if (!isSketch(bytes)) throw new CommandError('WRONGTYPE Key is not a valid HyperLogLog string value.');
   return bytes;
 }
 
 /** An expiry stays. */
 export function putSketch(txn: Txn, key: Buffer, value: Buffer): void {
-  const old: StringRecord | undefined = stringAt(txn, key);
+  const old: StringRecord | undefined = getStringRecord(txn, key);
   txn.put(key, old === undefined ? plainString(value) : { ...old, value });
 }
 
@@ -48,17 +48,17 @@ const pfadd = {
   group: 'hyperloglog',
   complexity: 'O(1) to add every element.',
   arity: -2,
-  ...traits('hyperloglog', ['write', 'denyoom', 'fast']),
+  ...flagsAndCategories('hyperloglog', ['write', 'denyoom', 'fast']),
   keys: INSERT_KEY,
   write(txn, args) {
-    const old = sketchAt(txn, args[1]!);
-    const next = withElements(old ?? EMPTY_SKETCH, args.slice(2));
-    if (next === undefined) throw new CommandError(DAMAGED);
+    const old = readSketch(txn, args[1]!);
+    const next = addElements(old ?? EMPTY_SKETCH, args.slice(2));
+    if (next === undefined) throw new CommandError(CORRUPT_HLL);
     if (next === old) return integer(0);
     putSketch(txn, args[1]!, next);
     return integer(1);
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 const pfcount = {
   name: 'pfcount',
@@ -68,27 +68,30 @@ const pfcount = {
   group: 'hyperloglog',
   complexity: 'O(N) with N being the number of keys; each costs as much as its 16,384 registers.',
   arity: -2,
-  ...traits('hyperloglog', ['readonly']),
+  ...flagsAndCategories('hyperloglog', ['readonly']),
   keys: keys(keysFrom(1, 'RW', 'access')),
   read(view, args): Reply {
     const sources = args.slice(1);
     view.prefetch(sources);
-    if (sources.length > 1) return integer(cardinality(merged(view, sources).registers));
-    const sketch = sketchAt(view, sources[0]!);
-    const count = sketch === undefined ? 0 : (knownCardinality(sketch) ?? cardinalityOf(sketch));
-    if (count === undefined) throw new CommandError(DAMAGED);
+    if (sources.length > 1) return integer(cardinality(mergeSketches(view, sources).registers));
+    const sketch = readSketch(view, sources[0]!);
+    const count = sketch === undefined ? 0 : (cachedCardinality(sketch) ?? sketchCardinality(sketch));
+    if (count === undefined) throw new CommandError(CORRUPT_HLL);
     return integer(count);
   },
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 /** The largest of each register. */
-function merged(view: View, sources: Args): { readonly registers: Registers; readonly anyDense: boolean } {
-  const registers = noRegisters();
+function mergeSketches(
+  view: View,
+  sources: Args,
+): { readonly registers: Registers; readonly anyDense: boolean } {
+  const registers = emptyRegisters();
   let anyDense = false;
   for (const key of sources) {
-    const bytes = sketchAt(view, key);
+    const bytes = readSketch(view, key);
     if (bytes === undefined) continue;
-    if (!raiseAll(registers, bytes)) throw new CommandError(DAMAGED);
+    if (!mergeRegisters(registers, bytes)) throw new CommandError(CORRUPT_HLL);
     anyDense ||= isDense(bytes);
   }
   return { registers, anyDense };
@@ -102,14 +105,14 @@ const pfmerge = {
   group: 'hyperloglog',
   complexity: 'O(N) to merge N HyperLogLogs.',
   arity: -2,
-  ...traits('hyperloglog', ['write', 'denyoom']),
+  ...flagsAndCategories('hyperloglog', ['write', 'denyoom']),
   keys: keys(keyAt(1, 'RW', 'access', 'insert'), keysFrom(2, 'RO', 'access')),
   write(txn, args) {
     txn.prefetch(args.slice(1));
-    const { registers, anyDense } = merged(txn, args.slice(1));
-    putSketch(txn, args[1]!, sketchOf(registers, anyDense));
+    const { registers, anyDense } = mergeSketches(txn, args.slice(1));
+    putSketch(txn, args[1]!, encodeSketch(registers, anyDense));
     return OK;
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
-export const hyperloglogRows = [pfadd, pfcount, pfmerge] as const;
+export const hyperloglogCommands = [pfadd, pfcount, pfmerge] as const;

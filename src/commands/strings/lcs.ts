@@ -6,12 +6,12 @@
  */
 import { array, bulk, integer, map, type Reply } from '../../resp/reply.js';
 import type { View } from '../../slot/model/txn.js';
-import { integerArgument, isWord } from '../core/arguments.js';
-import { traits } from '../core/command-flags.js';
-import { type Args, CommandError, type ReadRow } from '../core/command-spec.js';
+import { integerArgument, isKeyword } from '../core/arguments.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import { type Args, CommandError, type ReadCommand } from '../core/command-spec.js';
 import { syntaxError } from '../core/errors.js';
 import { keys, keysBetween } from '../core/key-specs.js';
-import { valueBytesMax, wholeString } from './value.js';
+import { stringRecordBytes, valueBytesMax } from './value.js';
 
 const EMPTY = Buffer.alloc(0);
 
@@ -23,49 +23,49 @@ const lcs = {
   group: 'string',
   complexity: 'O(N*M) where N and M are the lengths of the strings.',
   arity: -3,
-  ...traits('string', ['readonly']),
+  ...flagsAndCategories('string', ['readonly']),
   keys: keys(keysBetween(1, 1, 'RO', 'access')),
   read: runLcs,
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 interface Options {
   readonly length: boolean;
   readonly ranges: boolean;
   readonly withLengths: boolean;
-  readonly shortest: number;
+  readonly minMatchLength: number;
 }
 
 function runLcs(view: View, args: Args): Reply {
   const texts = [args[1]!, args[2]!];
   view.prefetch(texts);
   view.prefetchTexts(texts);
-  const [first, second] = texts.map((key) => bytesOrNone(view, key));
-  const options = optionsOf(args);
-  const table = new Table(first!, second!);
+  const [first, second] = texts.map((key) => bytesOrEmpty(view, key));
+  const options = parseOptions(args);
+  const table = new LcsTable(first!, second!);
   if (options.length) return integer(table.length);
-  if (!options.ranges) return bulk(table.common());
+  if (!options.ranges) return bulk(table.subsequence());
   return map([
-    [bulk('matches'), array(table.matches().filter(isLong(options)).map(matchReply(options)))],
+    [bulk('matches'), array(table.matches().filter(isLongEnough(options)).map(matchReply(options)))],
     [bulk('len'), integer(table.length)],
   ]);
 }
 
-function bytesOrNone(view: View, key: Buffer): Buffer {
+function bytesOrEmpty(view: View, key: Buffer): Buffer {
   const record = view.get(key);
   if (record === undefined) return EMPTY;
   if (record.kind !== 'string') throw new CommandError('ERR The specified keys must contain string values');
-  return wholeString(view, key, record);
+  return stringRecordBytes(view, key, record);
 }
 
-function optionsOf(args: Args): Options {
-  const options = { length: false, ranges: false, withLengths: false, shortest: 0 };
+function parseOptions(args: Args): Options {
+  const options = { length: false, ranges: false, withLengths: false, minMatchLength: 0 };
   for (let at = 3; at < args.length; at++) {
-    const word = args[at]!;
-    if (isWord(word, 'idx')) options.ranges = true;
-    else if (isWord(word, 'len')) options.length = true;
-    else if (isWord(word, 'withmatchlen')) options.withLengths = true;
-    else if (isWord(word, 'minmatchlen') && at + 1 < args.length) {
-      options.shortest = Math.max(0, Number(integerArgument(args[++at]!)));
+    const keyword = args[at]!;
+    if (isKeyword(keyword, 'idx')) options.ranges = true;
+    else if (isKeyword(keyword, 'len')) options.length = true;
+    else if (isKeyword(keyword, 'withmatchlen')) options.withLengths = true;
+    else if (isKeyword(keyword, 'minmatchlen') && at + 1 < args.length) {
+      options.minMatchLength = Math.max(0, Number(integerArgument(args[++at]!)));
     } else throw syntaxError();
   }
   if (options.length && options.ranges) {
@@ -81,10 +81,10 @@ interface Match {
   readonly length: number;
 }
 
-const isLong =
-  ({ shortest }: Options) =>
+const isLongEnough =
+  ({ minMatchLength }: Options) =>
   ({ length }: Match): boolean =>
-    length >= shortest;
+    length >= minMatchLength;
 
 const matchReply =
   ({ withLengths }: Options) =>
@@ -93,7 +93,7 @@ const matchReply =
     return array(withLengths ? [...ranges, integer(length)] : ranges);
   };
 
-class Table {
+class LcsTable {
   private readonly lengths: Uint32Array;
   private readonly width: number;
 
@@ -114,7 +114,7 @@ class Table {
     return this.lengths.at(-1)!;
   }
 
-  common(): Buffer {
+  subsequence(): Buffer {
     const runs = this.matches().reverse();
     return Buffer.concat(
       runs.map(({ firstEnd, length }) => this.first.subarray(firstEnd - length + 1, firstEnd + 1)),
@@ -159,4 +159,4 @@ class Table {
   }
 }
 
-export const lcsRows = [lcs] as const;
+export const lcsCommands = [lcs] as const;

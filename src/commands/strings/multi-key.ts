@@ -6,12 +6,12 @@
  */
 import { array, bulk, integer, NULL, OK, type Reply } from '../../resp/reply.js';
 import type { Txn, View } from '../../slot/model/txn.js';
-import { traits } from '../core/command-flags.js';
-import { type Args, CommandError, type ReadRow, type WriteRow } from '../core/command-spec.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import { type Args, CommandError, type ReadCommand, type WriteCommand } from '../core/command-spec.js';
 import { wrongArity } from '../core/errors.js';
-import { keys as keySpecs, keysFrom, keysOfPairs } from '../core/key-specs.js';
-import { plainString, shortReply } from './string.js';
-import { checkValueLength, wholeString } from './value.js';
+import { keys as keySpecs, keysFrom, keysInPairs } from '../core/key-specs.js';
+import { cachedStringReply, plainString } from './string.js';
+import { checkValueLength, stringRecordBytes } from './value.js';
 
 const mget = {
   name: 'mget',
@@ -21,24 +21,24 @@ const mget = {
   group: 'string',
   complexity: 'O(N) where N is the number of keys to retrieve.',
   arity: -2,
-  ...traits('string', ['readonly', 'fast']),
+  ...flagsAndCategories('string', ['readonly', 'fast']),
   keys: keySpecs(keysFrom(1, 'RO', 'access')),
   policy: { request: 'multi_shard', response: 'concat' },
   read(view, args) {
     const keys = args.slice(1);
     view.prefetch(keys);
-    const replies = keys.map((key) => shortReply(view, key));
-    const others = keys.filter((_, at) => replies[at] === undefined);
-    if (others.length === 0) return array(replies as Reply[]);
-    view.prefetchTexts(others);
-    return array(replies.map((reply, at) => reply ?? wholeReply(view, keys[at]!)));
+    const replies = keys.map((key) => cachedStringReply(view, key));
+    const uncached = keys.filter((_, at) => replies[at] === undefined);
+    if (uncached.length === 0) return array(replies as Reply[]);
+    view.prefetchTexts(uncached);
+    return array(replies.map((reply, at) => reply ?? stringReply(view, keys[at]!)));
   },
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 /** What is no string counts as nothing. */
-function wholeReply(view: View, key: Buffer): Reply {
+function stringReply(view: View, key: Buffer): Reply {
   const record = view.get(key);
-  return record?.kind === 'string' ? bulk(wholeString(view, key, record)) : NULL;
+  return record?.kind === 'string' ? bulk(stringRecordBytes(view, key, record)) : NULL;
 }
 
 const mset = {
@@ -49,15 +49,15 @@ const mset = {
   group: 'string',
   complexity: 'O(N) where N is the number of keys to set.',
   arity: -3,
-  ...traits('string', ['write', 'denyoom']),
-  keys: keySpecs(keysOfPairs(1, 'OW', 'update')),
+  ...flagsAndCategories('string', ['write', 'denyoom']),
+  keys: keySpecs(keysInPairs(1, 'OW', 'update')),
   policy: { request: 'multi_shard', response: 'all_succeeded' },
   validate: (args: Args) => checkPairs(args, 'mset'),
   write(txn, args) {
     putPairs(txn, args);
     return OK;
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 const msetnx = {
   name: 'msetnx',
@@ -67,8 +67,8 @@ const msetnx = {
   group: 'string',
   complexity: 'O(N) where N is the number of keys to set.',
   arity: -3,
-  ...traits('string', ['write', 'denyoom']),
-  keys: keySpecs(keysOfPairs(1, 'OW', 'insert')),
+  ...flagsAndCategories('string', ['write', 'denyoom']),
+  keys: keySpecs(keysInPairs(1, 'OW', 'insert')),
   validate: (args: Args) => checkPairs(args, 'msetnx'),
   write(txn, args) {
     const keys = args.filter((_, at) => at % 2 === 1);
@@ -77,7 +77,7 @@ const msetnx = {
     putPairs(txn, args);
     return integer(1);
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 function checkPairs(args: Args, name: string): void {
   if (args.length % 2 === 0) throw new CommandError(wrongArity(name));
@@ -88,4 +88,4 @@ function putPairs(txn: Txn, args: Args): void {
   for (let at = 1; at < args.length; at += 2) txn.put(args[at]!, plainString(args[at + 1]!));
 }
 
-export const stringManyRows = [mget, mset, msetnx] as const;
+export const stringMultiKeyCommands = [mget, mset, msetnx] as const;

@@ -6,11 +6,11 @@
 import { bulk, integer, type Reply } from '../../resp/reply.js';
 import type { Txn, View } from '../../slot/model/txn.js';
 import { indexArgument, integerArgument } from '../core/arguments.js';
-import { traits } from '../core/command-flags.js';
-import { type Args, CommandError, type ReadRow, type WriteRow } from '../core/command-spec.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import { type Args, CommandError, type ReadCommand, type WriteCommand } from '../core/command-spec.js';
 import { OUT_OF_RANGE } from '../core/errors.js';
 import { INSERT_KEY, READ_KEY, UPDATE_KEY } from '../core/key-specs.js';
-import { checkValueLength, editTextAt, textAt } from './value.js';
+import { checkValueLength, editString, openString } from './value.js';
 
 const EMPTY = Buffer.alloc(0);
 const RANGE_COMPLEXITY = 'O(N) where N is the length of the returned string.';
@@ -23,17 +23,17 @@ const append = {
   group: 'string',
   complexity: 'O(N) where N is the length of the appended string.',
   arity: 3,
-  ...traits('string', ['write', 'denyoom', 'fast']),
+  ...flagsAndCategories('string', ['write', 'denyoom', 'fast']),
   keys: INSERT_KEY,
   validate: (args: Args) => checkValueLength(args[2]!.length),
   write(txn, args) {
-    const text = editTextAt(txn, args[1]!);
+    const text = editString(txn, args[1]!);
     const lengthBytes = text.length + args[2]!.length;
     checkValueLength(lengthBytes);
     text.write(text.length, args[2]!);
     return integer(lengthBytes);
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 const getrange = {
   name: 'getrange',
@@ -43,11 +43,11 @@ const getrange = {
   group: 'string',
   complexity: RANGE_COMPLEXITY,
   arity: 4,
-  ...traits('string', ['readonly']),
+  ...flagsAndCategories('string', ['readonly']),
   keys: READ_KEY,
   validate: checkRange,
   read: runGetrange,
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 const substr = {
   ...getrange,
@@ -55,7 +55,7 @@ const substr = {
   summary: 'Returns a substring from a string value.',
   since: '1.0.0',
   level: 1,
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 function checkRange(args: Args): void {
   integerArgument(args[2]!);
@@ -65,14 +65,18 @@ function checkRange(args: Args): void {
 function runGetrange(view: View, args: Args): Reply {
   const start = indexArgument(args[2]!);
   const end = indexArgument(args[3]!);
-  const text = textAt(view, args[1]!);
+  const text = openString(view, args[1]!);
   if (text === undefined) return bulk(EMPTY);
-  const { from, to } = bytesOf(text.length, start, end);
+  const { from, to } = resolveByteRange(text.length, start, end);
   return bulk(text.slice(from, to));
 }
 
 /** Both ends included, negative counts from the end; an end before the beginning means the first byte, as in Redis. */
-function bytesOf(length: number, start: number, end: number): { readonly from: number; readonly to: number } {
+function resolveByteRange(
+  length: number,
+  start: number,
+  end: number,
+): { readonly from: number; readonly to: number } {
   if (start < 0 && end < 0 && start > end) return { from: 0, to: 0 };
   const first = Math.max(0, start < 0 ? length + start : start);
   const last = Math.max(0, end < 0 ? length + end : end);
@@ -90,7 +94,7 @@ const setrange = {
   group: 'string',
   complexity: 'O(N) where N is the length of what is written, zeros before it included.',
   arity: 4,
-  ...traits('string', ['write', 'denyoom']),
+  ...flagsAndCategories('string', ['write', 'denyoom']),
   keys: UPDATE_KEY,
   validate(args: Args) {
     const offset = integerArgument(args[2]!);
@@ -98,12 +102,12 @@ const setrange = {
     checkValueLength(args[3]!.length);
   },
   write: runSetrange,
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 function runSetrange(txn: Txn, args: Args): Reply {
   const offset = indexArgument(args[2]!);
   const patch = args[3]!;
-  const text = editTextAt(txn, args[1]!);
+  const text = editString(txn, args[1]!);
   const oldLength = text.length;
   if (patch.length === 0) return integer(oldLength);
   checkValueLength(offset + patch.length);
@@ -111,4 +115,4 @@ function runSetrange(txn: Txn, args: Args): Reply {
   return integer(Math.max(oldLength, offset + patch.length));
 }
 
-export const stringRangeRows = [append, getrange, substr, setrange] as const;
+export const stringRangeCommands = [append, getrange, substr, setrange] as const;

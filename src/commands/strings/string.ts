@@ -7,36 +7,36 @@
 
 import { bulk, integer, latin1, NULL, OK, type Reply } from '../../resp/reply.js';
 import type { StringRecord, Txn, View, WriteContext } from '../../slot/model/txn.js';
-import { putLive, withExpiry } from '../../slot/state/keyspace.js';
-import { isWord } from '../core/arguments.js';
-import { traits } from '../core/command-flags.js';
-import type { Args, ReadRow, WriteRow } from '../core/command-spec.js';
+import { putUnlessExpired, withExpiry } from '../../slot/state/keyspace.js';
+import { isKeyword } from '../core/arguments.js';
+import { flagsAndCategories } from '../core/command-flags.js';
+import type { Args, ReadCommand, WriteCommand } from '../core/command-spec.js';
 import { syntaxError } from '../core/errors.js';
 import {
-  CHANGE_KEY,
   CREATE_KEY,
+  INSPECT_KEY,
   type KeyFlags,
   keyByOption,
+  READ_DELETE_KEY,
   READ_KEY,
+  READ_UPDATE_KEY,
   REPLACE_KEY,
-  SEEN_KEY,
-  TAKE_KEY,
 } from '../core/key-specs.js';
 import {
   MILLISECONDS,
   MILLISECONDS_AT,
-  positiveExpireAt,
+  parsePositiveExpireAt,
   SECONDS,
   SECONDS_AT,
   type TimeUnit,
 } from '../keys/expire-time.js';
-import { type Comparison, comparisonHolds, comparisonOf } from './comparison.js';
-import { bytesAt, checkValueLength, stringAt, textAt } from './value.js';
+import { type Comparison, comparisonHolds, parseComparison } from './comparison.js';
+import { checkValueLength, getStringRecord, openString, readString } from './value.js';
 
-const WRITE = traits('string', ['write', 'denyoom']);
-const FAST_WRITE = traits('string', ['write', 'denyoom', 'fast']);
-const CHANGE: KeyFlags = ['RW', 'access', 'update'];
-const REPLACE: KeyFlags = ['OW', 'update'];
+const WRITE = flagsAndCategories('string', ['write', 'denyoom']);
+const FAST_WRITE = flagsAndCategories('string', ['write', 'denyoom', 'fast']);
+const READ_UPDATE_FLAGS: KeyFlags = ['RW', 'access', 'update'];
+const REPLACE_FLAGS: KeyFlags = ['OW', 'update'];
 
 const get = {
   name: 'get',
@@ -46,10 +46,10 @@ const get = {
   group: 'string',
   complexity: 'O(1)',
   arity: 2,
-  ...traits('string', ['readonly', 'fast']),
+  ...flagsAndCategories('string', ['readonly', 'fast']),
   keys: READ_KEY,
-  read: (view, args) => shortReply(view, args[1]!) ?? valueReply(bytesAt(view, args[1]!)),
-} as const satisfies ReadRow;
+  read: (view, args) => cachedStringReply(view, args[1]!) ?? valueReply(readString(view, args[1]!)),
+} as const satisfies ReadCommand;
 
 const set = {
   name: 'set',
@@ -60,39 +60,42 @@ const set = {
   complexity: 'O(1)',
   arity: -3,
   ...WRITE,
-  optionsLevel: (args: Args) => (setOptions(args).comparison === undefined ? 1 : 2),
-  keys: keyByOption(1, (args) => (args.slice(3).some((word) => isWord(word, 'get')) ? CHANGE : REPLACE)),
+  optionsLevel: (args: Args) => (parseSetOptions(args).comparison === undefined ? 1 : 2),
+  keys: keyByOption(1, (args) =>
+    args.slice(3).some((keyword) => isKeyword(keyword, 'get')) ? READ_UPDATE_FLAGS : REPLACE_FLAGS,
+  ),
   validate(args: Args) {
-    const { expiry } = setOptions(args);
-    if (expiry !== undefined) positiveExpireAt(expiry.time, expiry.unit, 0, 'set');
+    const { expiry } = parseSetOptions(args);
+    if (expiry !== undefined) parsePositiveExpireAt(expiry.time, expiry.unit, 0, 'set');
     checkValueLength(args[2]!.length);
   },
   write: runSet,
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 function runSet(txn: Txn, args: Args, ctx: WriteContext): Reply {
-  const options = setOptions(args);
+  const options = parseSetOptions(args);
   const key = args[1]!;
-  const dueMs = givenExpireAt(options, ctx.nowMs);
-  const old = needsOld(options) ? txn.get(key) : undefined;
-  const reply = options.returnOld ? valueReply(bytesAt(txn, key)) : OK;
-  const holds = options.comparison === undefined || comparisonHolds(txn, key, options.comparison);
-  if (!holds || !conditionHolds(options, old !== undefined)) return options.returnOld ? reply : NULL;
-  const expireAtMs = options.keepExpiry ? old?.expireAtMs : dueMs;
-  putLive(txn, key, { kind: 'string', value: args[2]!, expireAtMs }, ctx.nowMs);
+  const requestedExpiryMs = requestedExpiry(options, ctx.nowMs);
+  const old = needsOldRecord(options) ? txn.get(key) : undefined;
+  const reply = options.returnOld ? valueReply(readString(txn, key)) : OK;
+  const comparisonPasses = options.comparison === undefined || comparisonHolds(txn, key, options.comparison);
+  if (!comparisonPasses || !conditionHolds(options, old !== undefined))
+    return options.returnOld ? reply : NULL;
+  const expireAtMs = options.keepExpiry ? old?.expireAtMs : requestedExpiryMs;
+  putUnlessExpired(txn, key, { kind: 'string', value: args[2]!, expireAtMs }, ctx.nowMs);
   return reply;
 }
 
-function givenExpireAt(
+function requestedExpiry(
   { expiry }: SetOptions | GetexOptions,
   nowMs: number,
   name = 'set',
 ): number | undefined {
-  return expiry && positiveExpireAt(expiry.time, expiry.unit, nowMs, name);
+  return expiry && parsePositiveExpireAt(expiry.time, expiry.unit, nowMs, name);
 }
 
 /** A plain SET is a blind write: it must not wait for a cold record that it is about to replace. */
-function needsOld(options: SetOptions): boolean {
+function needsOldRecord(options: SetOptions): boolean {
   return options.returnOld || options.keepExpiry || options.condition !== 'none';
 }
 
@@ -116,7 +119,7 @@ const setnx = {
     txn.put(args[1]!, plainString(args[2]!));
     return integer(1);
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 const setex = {
   name: 'setex',
@@ -129,7 +132,7 @@ const setex = {
   ...WRITE,
   keys: REPLACE_KEY,
   ...setWithExpiry('setex', SECONDS),
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 const psetex = {
   name: 'psetex',
@@ -143,16 +146,16 @@ const psetex = {
   ...WRITE,
   keys: REPLACE_KEY,
   ...setWithExpiry('psetex', MILLISECONDS),
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
-function setWithExpiry(name: string, unit: TimeUnit): Required<Pick<WriteRow, 'validate' | 'write'>> {
+function setWithExpiry(name: string, unit: TimeUnit): Required<Pick<WriteCommand, 'validate' | 'write'>> {
   return {
     validate(args) {
-      positiveExpireAt(args[2]!, unit, 0, name);
+      parsePositiveExpireAt(args[2]!, unit, 0, name);
       checkValueLength(args[3]!.length);
     },
     write(txn, args, ctx) {
-      const expireAtMs = positiveExpireAt(args[2]!, unit, ctx.nowMs, name);
+      const expireAtMs = parsePositiveExpireAt(args[2]!, unit, ctx.nowMs, name);
       txn.put(args[1]!, { kind: 'string', value: args[3]!, expireAtMs });
       return OK;
     },
@@ -168,14 +171,14 @@ const getset = {
   complexity: 'O(1)',
   arity: 3,
   ...FAST_WRITE,
-  keys: CHANGE_KEY,
+  keys: READ_UPDATE_KEY,
   validate: (args: Args) => checkValueLength(args[2]!.length),
   write(txn, args) {
-    const reply = valueReply(bytesAt(txn, args[1]!));
+    const reply = valueReply(readString(txn, args[1]!));
     txn.put(args[1]!, plainString(args[2]!));
     return reply;
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 const getdel = {
   name: 'getdel',
@@ -185,14 +188,14 @@ const getdel = {
   group: 'string',
   complexity: 'O(1)',
   arity: 2,
-  ...traits('string', ['write', 'fast']),
-  keys: TAKE_KEY,
+  ...flagsAndCategories('string', ['write', 'fast']),
+  keys: READ_DELETE_KEY,
   write(txn, args) {
-    const reply = valueReply(bytesAt(txn, args[1]!));
+    const reply = valueReply(readString(txn, args[1]!));
     txn.delete(args[1]!);
     return reply;
   },
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 const getex = {
   name: 'getex',
@@ -202,22 +205,23 @@ const getex = {
   group: 'string',
   complexity: 'O(1)',
   arity: -2,
-  ...traits('string', ['write', 'fast']),
-  keys: CHANGE_KEY,
-  validate: (args: Args) => void getexOptions(args),
+  ...flagsAndCategories('string', ['write', 'fast']),
+  keys: READ_UPDATE_KEY,
+  validate: (args: Args) => void parseGetexOptions(args),
   mayOnlyRead: (args: Args) => args.length === 2,
   write: runGetex,
-} as const satisfies WriteRow;
+} as const satisfies WriteCommand;
 
 /** As in Redis the time is looked at only once the key is known to be there. */
 function runGetex(txn: Txn, args: Args, ctx: WriteContext): Reply {
-  const options = getexOptions(args);
+  const options = parseGetexOptions(args);
   const key = args[1]!;
-  const record = stringAt(txn, key);
+  const record = getStringRecord(txn, key);
   if (record === undefined) return NULL;
-  const reply = valueReply(bytesAt(txn, key));
-  const dueMs = givenExpireAt(options, ctx.nowMs, 'getex');
-  if (dueMs !== undefined) putLive(txn, key, withExpiry(record, dueMs), ctx.nowMs);
+  const reply = valueReply(readString(txn, key));
+  const requestedExpiryMs = requestedExpiry(options, ctx.nowMs, 'getex');
+  if (requestedExpiryMs !== undefined)
+    putUnlessExpired(txn, key, withExpiry(record, requestedExpiryMs), ctx.nowMs);
   else if (options.persist && record.expireAtMs !== undefined) txn.put(key, withExpiry(record, undefined));
   return reply;
 }
@@ -230,13 +234,13 @@ const strlen = {
   group: 'string',
   complexity: 'O(1)',
   arity: 2,
-  ...traits('string', ['readonly', 'fast']),
-  keys: SEEN_KEY,
-  read: (view: View, args: Args) => integer(textAt(view, args[1]!)?.length ?? 0),
-} as const satisfies ReadRow;
+  ...flagsAndCategories('string', ['readonly', 'fast']),
+  keys: INSPECT_KEY,
+  read: (view: View, args: Args) => integer(openString(view, args[1]!)?.length ?? 0),
+} as const satisfies ReadCommand;
 
 /** The reply for a short string that memory holds, without a copy; undefined: look it up in the usual way. */
-export function shortReply(view: View, key: Buffer): Reply | undefined {
+export function cachedStringReply(view: View, key: Buffer): Reply | undefined {
   const text = view.shortText(key);
   return text === undefined ? undefined : latin1(text);
 }
@@ -249,13 +253,13 @@ export function plainString(value: Buffer): StringRecord {
   return { kind: 'string', value, expireAtMs: undefined };
 }
 
-export const stringRows = [get, set, setnx, setex, psetex, getset, getdel, getex, strlen] as const;
+export const stringCommands = [get, set, setnx, setex, psetex, getset, getdel, getex, strlen] as const;
 
 // The options of SET and GETEX, parsed once for the gate and again in each run (a run knows only its arguments).
 //
 // As in Redis an option may be repeated (the last time wins) but two that exclude each other are a syntax error.
 
-export interface GivenExpiry {
+export interface ExpiryOption {
   readonly unit: TimeUnit;
   /** As the user wrote it; read against the clock of the run. */
   readonly time: Buffer;
@@ -265,7 +269,7 @@ export interface SetOptions {
   readonly condition: 'none' | 'absent' | 'present';
   readonly keepExpiry: boolean;
   readonly returnOld: boolean;
-  readonly expiry: GivenExpiry | undefined;
+  readonly expiry: ExpiryOption | undefined;
   /** A condition on the current value; excludes the other conditions. */
   readonly comparison?: Comparison;
 }
@@ -278,52 +282,52 @@ const PLAIN_SET: SetOptions = {
 };
 
 /** From the fourth argument on. Of `many` keys there is no old value to compare with or to return. */
-export function setOptions(args: Args, of: 'one' | 'many' = 'one'): SetOptions {
+export function parseSetOptions(args: Args, keyCount: 'one' | 'many' = 'one'): SetOptions {
   if (args.length === 3) return PLAIN_SET;
   let options = PLAIN_SET;
   for (let at = 3; at < args.length; at++) {
-    const next = expiryOption(args, at, options.expiry, options.keepExpiry);
+    const next = parseExpiryOption(args, at, options.expiry, options.keepExpiry);
     if (next !== undefined) {
       options = { ...options, expiry: next };
       at++;
       continue;
     }
-    const comparison = of === 'one' ? comparisonOf(args[at]!, args[at + 1]) : undefined;
+    const comparison = keyCount === 'one' ? parseComparison(args[at]!, args[at + 1]) : undefined;
     if (comparison === undefined) {
-      options = withWord(args[at]!, options);
+      options = applySetFlag(args[at]!, options);
     } else {
       if (options.comparison !== undefined) throw syntaxError();
       options = { ...options, comparison };
       at++;
     }
   }
-  if (of === 'many' && options.returnOld) throw syntaxError();
+  if (keyCount === 'many' && options.returnOld) throw syntaxError();
   if (options.comparison !== undefined && options.condition !== 'none') throw syntaxError();
   return options;
 }
 
-function withWord(word: Buffer, options: SetOptions): SetOptions {
-  if (isWord(word, 'nx') && options.condition !== 'present') return { ...options, condition: 'absent' };
-  if (isWord(word, 'xx') && options.condition !== 'absent') return { ...options, condition: 'present' };
-  if (isWord(word, 'get')) return { ...options, returnOld: true };
-  if (isWord(word, 'keepttl') && options.expiry === undefined) return { ...options, keepExpiry: true };
+function applySetFlag(keyword: Buffer, options: SetOptions): SetOptions {
+  if (isKeyword(keyword, 'nx') && options.condition !== 'present') return { ...options, condition: 'absent' };
+  if (isKeyword(keyword, 'xx') && options.condition !== 'absent') return { ...options, condition: 'present' };
+  if (isKeyword(keyword, 'get')) return { ...options, returnOld: true };
+  if (isKeyword(keyword, 'keepttl') && options.expiry === undefined) return { ...options, keepExpiry: true };
   throw syntaxError();
 }
 
 export interface GetexOptions {
   readonly persist: boolean;
-  readonly expiry: GivenExpiry | undefined;
+  readonly expiry: ExpiryOption | undefined;
 }
 
-function getexOptions(args: Args): GetexOptions {
+function parseGetexOptions(args: Args): GetexOptions {
   let persist = false;
-  let expiry: GivenExpiry | undefined;
+  let expiry: ExpiryOption | undefined;
   for (let at = 2; at < args.length; at++) {
-    const next = expiryOption(args, at, expiry, persist);
+    const next = parseExpiryOption(args, at, expiry, persist);
     if (next !== undefined) {
       expiry = next;
       at++;
-    } else if (isWord(args[at]!, 'persist') && expiry === undefined) {
+    } else if (isKeyword(args[at]!, 'persist') && expiry === undefined) {
       persist = true;
     } else {
       throw syntaxError();
@@ -333,23 +337,23 @@ function getexOptions(args: Args): GetexOptions {
 }
 
 /** The expiry given at `at`, unless there is none, its time is missing, or it contradicts what came before. */
-export function expiryOption(
+export function parseExpiryOption(
   args: Args,
   at: number,
-  before: GivenExpiry | undefined,
+  previous: ExpiryOption | undefined,
   excluded: boolean,
-): GivenExpiry | undefined {
-  const unit = unitNamed(args[at]!);
+): ExpiryOption | undefined {
+  const unit = parseExpiryUnit(args[at]!);
   const time = args[at + 1];
   if (unit === undefined || time === undefined || excluded) return undefined;
-  if (before !== undefined && before.unit !== unit) return undefined;
+  if (previous !== undefined && previous.unit !== unit) return undefined;
   return { unit, time };
 }
 
-export function unitNamed(word: Buffer): TimeUnit | undefined {
-  if (isWord(word, 'ex')) return SECONDS;
-  if (isWord(word, 'px')) return MILLISECONDS;
-  if (isWord(word, 'exat')) return SECONDS_AT;
-  if (isWord(word, 'pxat')) return MILLISECONDS_AT;
+export function parseExpiryUnit(keyword: Buffer): TimeUnit | undefined {
+  if (isKeyword(keyword, 'ex')) return SECONDS;
+  if (isKeyword(keyword, 'px')) return MILLISECONDS;
+  if (isKeyword(keyword, 'exat')) return SECONDS_AT;
+  if (isKeyword(keyword, 'pxat')) return MILLISECONDS_AT;
   return undefined;
 }

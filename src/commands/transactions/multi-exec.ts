@@ -1,10 +1,10 @@
 /** MULTI, EXEC, DISCARD: the connection queues the commands in between (node/clients/transaction.ts). */
 import { bulk } from '../../resp/reply.js';
-import { CONNECTION_FLAGS, traits } from '../core/command-flags.js';
-import type { LocalRow, ReadRow } from '../core/command-spec.js';
+import { CONNECTION_FLAGS, flagsAndCategories } from '../core/command-flags.js';
+import type { LocalCommand, ReadCommand } from '../core/command-spec.js';
 import { keys, keysFrom } from '../core/key-specs.js';
 
-const QUICK = [...CONNECTION_FLAGS, 'fast', 'allow_busy'] as const;
+const FAST_FLAGS = [...CONNECTION_FLAGS, 'fast', 'allow_busy'] as const;
 
 const multi = {
   name: 'multi',
@@ -13,10 +13,10 @@ const multi = {
   group: 'transactions',
   complexity: 'O(1)',
   arity: 1,
-  ...traits('transaction', QUICK),
-  inTransaction: 'begins',
+  ...flagsAndCategories('transaction', FAST_FLAGS),
+  transactionRole: 'begins',
   local: (session) => session.transaction.begin(),
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
 const exec = {
   name: 'exec',
@@ -25,10 +25,10 @@ const exec = {
   group: 'transactions',
   complexity: 'Depends on commands in the transaction',
   arity: 1,
-  ...traits('transaction', [...CONNECTION_FLAGS, 'skip_slowlog']),
-  inTransaction: 'runs',
+  ...flagsAndCategories('transaction', [...CONNECTION_FLAGS, 'skip_slowlog']),
+  transactionRole: 'runs',
   local: (session) => session.runTransaction(),
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
 const discard = {
   name: 'discard',
@@ -37,10 +37,10 @@ const discard = {
   group: 'transactions',
   complexity: 'O(N), when N is the number of queued commands',
   arity: 1,
-  ...traits('transaction', QUICK),
-  inTransaction: 'drops',
+  ...flagsAndCategories('transaction', FAST_FLAGS),
+  transactionRole: 'drops',
   local: (session) => session.transaction.discard(),
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
 const watch = {
   name: 'watch',
@@ -50,13 +50,13 @@ const watch = {
   group: 'transactions',
   complexity: 'O(1) for every key.',
   arity: -2,
-  ...traits('transaction', QUICK),
+  ...flagsAndCategories('transaction', FAST_FLAGS),
   keys: keys(keysFrom(1, 'RO')),
   policy: { request: 'special', response: 'special' },
-  inTransaction: 'guards',
+  transactionRole: 'guards',
   // Asked of each slot; the connection keeps the answers for its EXEC.
   read: (view, args) => bulk(view.watch(args.slice(1))),
-} as const satisfies ReadRow;
+} as const satisfies ReadCommand;
 
 const unwatch = {
   name: 'unwatch',
@@ -65,8 +65,8 @@ const unwatch = {
   group: 'transactions',
   complexity: 'O(1)',
   arity: 1,
-  ...traits('transaction', QUICK),
+  ...flagsAndCategories('transaction', FAST_FLAGS),
   local: (session) => session.transaction.unwatch(),
-} as const satisfies LocalRow;
+} as const satisfies LocalCommand;
 
-export const transactionRows = [multi, exec, discard, watch, unwatch] as const;
+export const transactionCommands = [multi, exec, discard, watch, unwatch] as const;

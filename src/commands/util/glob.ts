@@ -50,13 +50,13 @@ export function globMatches(pattern: Buffer, text: Buffer, options: GlobOptions 
 }
 
 /** What every text that matches begins with. */
-export function literalStart(pattern: Buffer): Buffer {
-  const start: number[] = [];
+export function literalPrefix(pattern: Buffer): Buffer {
+  const prefix: number[] = [];
   for (let at = 0; at < pattern.length && !isWildcard(pattern[at]!); at++) {
     if (pattern[at] === BACKSLASH && at + 1 < pattern.length) at++;
-    start.push(pattern[at]!);
+    prefix.push(pattern[at]!);
   }
-  return Buffer.from(start);
+  return Buffer.from(prefix);
 }
 
 function isWildcard(byte: number): boolean {
@@ -105,6 +105,6 @@ function matchClass(pattern: Buffer, first: number, byte: number, fold: Fold): n
   return found === negated ? 0 : Math.min(at + 1, pattern.length);
 }
 
-function inRange(byte: number, one: number, other: number): boolean {
-  return byte >= Math.min(one, other) && byte <= Math.max(one, other);
+function inRange(byte: number, a: number, b: number): boolean {
+  return byte >= Math.min(a, b) && byte <= Math.max(a, b);
 }

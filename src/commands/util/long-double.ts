@@ -43,9 +43,9 @@ export function parseLongDouble(bytes: Buffer): LongDouble | undefined {
   return hexadecimal === null ? undefined : parseDigits(hexadecimal, 16);
 }
 
-function parseDigits(parts: RegExpExecArray, base: 10 | 16): LongDouble | undefined {
-  const [, sign, whole = '', fraction = '', power = '0'] = parts;
-  const digits = whole + fraction;
+function parseDigits(match: RegExpExecArray, base: 10 | 16): LongDouble | undefined {
+  const [, sign, integerPart = '', fraction = '', power = '0'] = match;
+  const digits = integerPart + fraction;
   if (digits === '') return undefined;
   const units = BigInt(base === 10 ? digits : `0x${digits}`);
   if (units === 0n) return ZERO;
@@ -65,7 +65,7 @@ function scaleByTen(units: bigint, power: number): Finite | undefined {
 export function addLongDoubles(left: LongDouble, right: LongDouble): LongDouble | undefined {
   if (left.kind === 'infinite' || right.kind === 'infinite') return undefined;
   const exponent = Math.min(left.exponent, right.exponent);
-  const sum = shifted(left, exponent) + shifted(right, exponent);
+  const sum = alignMantissa(left, exponent) + alignMantissa(right, exponent);
   if (sum === 0n) return ZERO;
   const value = round(sum < 0n ? -sum : sum, 1n, exponent);
   return value && sum < 0n ? { ...value, mantissa: -value.mantissa } : value;
@@ -76,11 +76,11 @@ export function negative(value: LongDouble): LongDouble {
 }
 
 /** Below zero, zero, or above. */
-export function signOf(value: LongDouble): number {
+export function longDoubleSign(value: LongDouble): number {
   return value.kind === 'infinite' || value.mantissa > 0n ? 1 : value.mantissa === 0n ? 0 : -1;
 }
 
-function shifted(value: Finite, exponent: number): bigint {
+function alignMantissa(value: Finite, exponent: number): bigint {
   return value.mantissa << BigInt(value.exponent - exponent);
 }
 
@@ -127,10 +127,11 @@ function quotient(numerator: bigint, denominator: bigint, shift: number): bigint
 }
 
 function divideToEven(numerator: bigint, denominator: bigint): bigint {
-  const whole = numerator / denominator;
-  const twiceRest = (numerator % denominator) * 2n;
-  const up = twiceRest > denominator || (twiceRest === denominator && (whole & 1n) === 1n);
-  return up ? whole + 1n : whole;
+  const truncated = numerator / denominator;
+  const twiceRemainder = (numerator % denominator) * 2n;
+  const roundsUp =
+    twiceRemainder > denominator || (twiceRemainder === denominator && (truncated & 1n) === 1n);
+  return roundsUp ? truncated + 1n : truncated;
 }
 
 function bitLength(value: bigint): number {

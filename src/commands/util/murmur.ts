@@ -13,17 +13,17 @@ export function murmur64(bytes: Buffer, seedHigh: number, seedLow: number): Word
   hash.high ^= seedHigh;
   hash.low ^= seedLow;
   const block = new Word64(0, 0);
-  const whole = length - (length % 8);
-  for (let at = 0; at < whole; at += 8) {
-    block.low = word32(bytes, at);
-    block.high = word32(bytes, at + 4);
+  const tailStart = length - (length % 8);
+  for (let at = 0; at < tailStart; at += 8) {
+    block.low = readWord32(bytes, at);
+    block.high = readWord32(bytes, at + 4);
     block.multiply(HIGH, LOW);
     block.low ^= block.high >>> 15;
     hash.xor(block.multiply(HIGH, LOW)).multiply(HIGH, LOW);
   }
-  if (whole < length) {
-    hash.low ^= word32(bytes, whole);
-    hash.high ^= word32(bytes, whole + 4);
+  if (tailStart < length) {
+    hash.low ^= readWord32(bytes, tailStart);
+    hash.high ^= readWord32(bytes, tailStart + 4);
     hash.multiply(HIGH, LOW);
   }
   hash.low ^= hash.high >>> 15;
@@ -35,19 +35,19 @@ export function murmur64(bytes: Buffer, seedHigh: number, seedLow: number): Word
 /** MurmurHash2. */
 export function murmur32(bytes: Buffer, seed: number): number {
   const { length } = bytes;
-  const whole = length - (length % 4);
+  const tailStart = length - (length % 4);
   let hash = seed ^ length;
-  for (let at = 0; at < whole; at += 4) {
-    let block = Math.imul(word32(bytes, at), LOW);
+  for (let at = 0; at < tailStart; at += 4) {
+    let block = Math.imul(readWord32(bytes, at), LOW);
     block = Math.imul(block ^ (block >>> 24), LOW);
     hash = Math.imul(hash, LOW) ^ block;
   }
-  if (whole < length) hash = Math.imul(hash ^ word32(bytes, whole), LOW);
+  if (tailStart < length) hash = Math.imul(hash ^ readWord32(bytes, tailStart), LOW);
   hash = Math.imul(hash ^ (hash >>> 13), LOW);
   return (hash ^ (hash >>> 15)) >>> 0;
 }
 
 /** Four bytes, the lowest first; behind the end there are zeros. */
-function word32(bytes: Buffer, at: number): number {
+function readWord32(bytes: Buffer, at: number): number {
   return bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24);
 }

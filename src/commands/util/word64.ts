@@ -31,13 +31,13 @@ export class Word64 {
 }
 
 /** The upper 32 bits of a product of two 32-bit numbers, without their signs. */
-export function mulHigh(one: number, other: number): number {
-  const oneLow = one & 0xffff;
-  const oneHigh = one >>> 16;
-  const otherLow = other & 0xffff;
-  const otherHigh = other >>> 16;
+export function mulHigh(a: number, b: number): number {
+  const aLow = a & 0xffff;
+  const aHigh = a >>> 16;
+  const bLow = b & 0xffff;
+  const bHigh = b >>> 16;
   // Each sum is below 2^32, so nothing is rounded.
-  const middle = oneHigh * otherLow + ((oneLow * otherLow) >>> 16);
-  const rest = oneLow * otherHigh + (middle & 0xffff);
-  return oneHigh * otherHigh + (middle >>> 16) + (rest >>> 16);
+  const middle = aHigh * bLow + ((aLow * bLow) >>> 16);
+  const cross = aLow * bHigh + (middle & 0xffff);
+  return aHigh * bHigh + (middle >>> 16) + (cross >>> 16);
 }

@@ -32,98 +32,98 @@ const BLOCK_STRIPES = 16;
 const LANES = 8;
 
 const wrap = (value: bigint): bigint => BigInt.asUintN(64, value);
-const shifted = (value: bigint, bits: bigint): bigint => value ^ (value >> bits);
-const turned = (value: bigint, bits: bigint): bigint => wrap(value << bits) | (value >> (64n - bits));
+const xorShift = (value: bigint, bits: bigint): bigint => value ^ (value >> bits);
+const rotateLeft = (value: bigint, bits: bigint): bigint => wrap(value << bits) | (value >> (64n - bits));
 const secretAt = (at: number): bigint => SECRET.readBigUInt64LE(at);
 
 /** Both halves of a product of 128 bits, one over the other. */
-function folded(one: bigint, other: bigint): bigint {
-  const product = one * other;
+function multiplyFold(a: bigint, b: bigint): bigint {
+  const product = a * b;
   return wrap(product) ^ (product >> 64n);
 }
 
 function avalanche(value: bigint): bigint {
-  return shifted(wrap(shifted(value, 37n) * AVALANCHE), 32n);
+  return xorShift(wrap(xorShift(value, 37n) * AVALANCHE), 32n);
 }
 
 export function xxh3(bytes: Buffer): bigint {
   const { length } = bytes;
-  if (length > SHORT_MAX) return long(bytes);
-  if (length > 128) return upTo240(bytes);
-  if (length > 16) return upTo128(bytes);
-  return upTo16(bytes);
+  if (length > SHORT_MAX) return hashLong(bytes);
+  if (length > 128) return hashUpTo240(bytes);
+  if (length > 16) return hashUpTo128(bytes);
+  return hashUpTo16(bytes);
 }
 
-function upTo16(bytes: Buffer): bigint {
+function hashUpTo16(bytes: Buffer): bigint {
   const { length } = bytes;
   if (length > 8) {
     const low = bytes.readBigUInt64LE(0) ^ secretAt(24) ^ secretAt(32);
     const high = bytes.readBigUInt64LE(length - 8) ^ secretAt(40) ^ secretAt(48);
-    return avalanche(wrap(BigInt(length) + swapped(low) + high + folded(low, high)));
+    return avalanche(wrap(BigInt(length) + byteSwap(low) + high + multiplyFold(low, high)));
   }
   if (length > 3) {
     const value = BigInt(bytes.readUInt32LE(length - 4)) + (BigInt(bytes.readUInt32LE(0)) << 32n);
     let mixed = value ^ secretAt(8) ^ secretAt(16);
-    mixed = wrap((mixed ^ turned(mixed, 49n) ^ turned(mixed, 24n)) * MIX);
+    mixed = wrap((mixed ^ rotateLeft(mixed, 49n) ^ rotateLeft(mixed, 24n)) * MIX);
     mixed = wrap((mixed ^ ((mixed >> 35n) + BigInt(length))) * MIX);
-    return shifted(mixed, 28n);
+    return xorShift(mixed, 28n);
   }
-  if (length === 0) return finished(secretAt(56) ^ secretAt(64));
+  if (length === 0) return xxh64Avalanche(secretAt(56) ^ secretAt(64));
   const [first, middle, last] = [bytes[0]!, bytes[length >> 1]!, bytes[length - 1]!];
   const combined = ((first << 16) | (middle << 24) | last | (length << 8)) >>> 0;
-  return finished(BigInt((combined ^ SECRET.readUInt32LE(0) ^ SECRET.readUInt32LE(4)) >>> 0));
+  return xxh64Avalanche(BigInt((combined ^ SECRET.readUInt32LE(0) ^ SECRET.readUInt32LE(4)) >>> 0));
 }
 
 /** XXH64's own last step. */
-function finished(value: bigint): bigint {
-  const once = shifted(wrap(shifted(value, 33n) * PRIME64[1]), 29n);
-  return shifted(wrap(once * PRIME64[2]), 32n);
+function xxh64Avalanche(value: bigint): bigint {
+  const once = xorShift(wrap(xorShift(value, 33n) * PRIME64[1]), 29n);
+  return xorShift(wrap(once * PRIME64[2]), 32n);
 }
 
-function swapped(value: bigint): bigint {
+function byteSwap(value: bigint): bigint {
   const bytes = Buffer.alloc(8);
   bytes.writeBigUInt64LE(value);
   return bytes.readBigUInt64BE();
 }
 
-function mixed16(bytes: Buffer, at: number, secret: number): bigint {
+function mix16(bytes: Buffer, at: number, secret: number): bigint {
   const low = bytes.readBigUInt64LE(at) ^ secretAt(secret);
-  return folded(low, bytes.readBigUInt64LE(at + 8) ^ secretAt(secret + 8));
+  return multiplyFold(low, bytes.readBigUInt64LE(at + 8) ^ secretAt(secret + 8));
 }
 
 /** Pairs of 16 bytes from both ends inwards. */
-function upTo128(bytes: Buffer): bigint {
+function hashUpTo128(bytes: Buffer): bigint {
   const { length } = bytes;
   let sum = BigInt(length) * PRIME64[0];
   for (let pair = 0; pair * 32 < length; pair++) {
-    sum += mixed16(bytes, pair * 16, pair * 32);
-    sum += mixed16(bytes, length - (pair + 1) * 16, pair * 32 + 16);
+    sum += mix16(bytes, pair * 16, pair * 32);
+    sum += mix16(bytes, length - (pair + 1) * 16, pair * 32 + 16);
   }
   return avalanche(wrap(sum));
 }
 
-function upTo240(bytes: Buffer): bigint {
+function hashUpTo240(bytes: Buffer): bigint {
   const { length } = bytes;
   let sum = BigInt(length) * PRIME64[0];
-  for (let round = 0; round < 8; round++) sum += mixed16(bytes, round * 16, round * 16);
+  for (let round = 0; round < 8; round++) sum += mix16(bytes, round * 16, round * 16);
   sum = avalanche(wrap(sum));
   for (let round = 8; (round + 1) * 16 <= length; round++) {
-    sum += mixed16(bytes, round * 16, (round - 8) * 16 + 3);
+    sum += mix16(bytes, round * 16, (round - 8) * 16 + 3);
   }
-  return avalanche(wrap(sum + mixed16(bytes, length - 16, 119)));
+  return avalanche(wrap(sum + mix16(bytes, length - 16, 119)));
 }
 
 /** Where the secret's last stripe begins. */
 const SECRET_END = SECRET.length - STRIPE_BYTES;
-const SECRET_WORDS = wordsOf(SECRET);
+const SECRET_WORDS = toInt32Array(SECRET);
 /** The last stripe of a text is laid over the secret seven bytes before its end. */
-const LAST_SECRET_WORDS = wordsOf(SECRET.subarray(SECRET_END - 7));
+const LAST_SECRET_WORDS = toInt32Array(SECRET.subarray(SECRET_END - 7));
 
-function wordsOf(bytes: Buffer): Int32Array {
+function toInt32Array(bytes: Buffer): Int32Array {
   return Int32Array.from({ length: bytes.length >> 2 }, (_, at) => bytes.readInt32LE(at * 4));
 }
 
-function long(bytes: Buffer): bigint {
+function hashLong(bytes: Buffer): bigint {
   const lanes = new Lanes();
   const { length } = bytes;
   const stripes = Math.floor((length - 1) / STRIPE_BYTES);
@@ -138,7 +138,7 @@ function long(bytes: Buffer): bigint {
   }
   bytes.copy(blockBytes, 0, length - STRIPE_BYTES);
   lanes.add(block, 0, LAST_SECRET_WORDS, 0);
-  return lanes.merged(length);
+  return lanes.merge(length);
 }
 
 class Lanes {
@@ -146,8 +146,8 @@ class Lanes {
   private readonly high = new Int32Array(LANES);
 
   constructor() {
-    const begin = [PRIME32[2], ...PRIME64.slice(0, 4), PRIME32[1], PRIME64[4], PRIME32[0]];
-    begin.forEach((value, lane) => {
+    const initial = [PRIME32[2], ...PRIME64.slice(0, 4), PRIME32[1], PRIME64[4], PRIME32[0]];
+    initial.forEach((value, lane) => {
       this.low[lane] = Number(BigInt.asIntN(32, value));
       this.high[lane] = Number(BigInt.asIntN(32, value >> 32n));
     });
@@ -160,8 +160,8 @@ class Lanes {
       const high = words[at + lane * 2 + 1]!;
       const keyLow = low ^ secret[secretAt + lane * 2]!;
       const keyHigh = high ^ secret[secretAt + lane * 2 + 1]!;
-      this.plus(lane ^ 1, high, low);
-      this.plus(lane, mulHigh(keyLow, keyHigh), Math.imul(keyLow, keyHigh));
+      this.addToLane(lane ^ 1, high, low);
+      this.addToLane(lane, mulHigh(keyLow, keyHigh), Math.imul(keyLow, keyHigh));
     }
   }
 
@@ -177,16 +177,16 @@ class Lanes {
     }
   }
 
-  merged(length: number): bigint {
+  merge(length: number): bigint {
     let sum = BigInt(length) * PRIME64[0];
     for (let lane = 0; lane < LANES; lane += 2) {
       const secret = 11 + lane * 8;
-      sum += folded(this.at(lane) ^ secretAt(secret), this.at(lane + 1) ^ secretAt(secret + 8));
+      sum += multiplyFold(this.at(lane) ^ secretAt(secret), this.at(lane + 1) ^ secretAt(secret + 8));
     }
     return avalanche(wrap(sum));
   }
 
-  private plus(lane: number, high: number, low: number): void {
+  private addToLane(lane: number, high: number, low: number): void {
     const sum = (this.low[lane]! >>> 0) + (low >>> 0);
     this.low[lane] = sum;
     this.high[lane] = this.high[lane]! + high + (sum > 0xffffffff ? 1 : 0);

@@ -1,8 +1,8 @@
 /** Commands for a server, and their encoding. */
 import { ByteWriter } from '../../util/bytes.js';
 
-export type Word = string | Buffer | number;
-export type Argv = readonly Word[];
+export type Arg = string | Buffer | number;
+export type Argv = readonly Arg[];
 
 /** Larger words are sent without being copied. */
 const COPIED_BYTES_MAX = 65_536;
@@ -11,49 +11,49 @@ const DOLLAR = 36;
 
 /** Encodes the commands into as few buffers as large words allow. */
 export function encodeCommands(commands: readonly Argv[]): readonly Buffer[] {
-  const pieces: Buffer[] = [];
+  const chunks: Buffer[] = [];
   let out = new ByteWriter(COPIED_BYTES_MAX);
   for (const argv of commands) {
-    out.u8(STAR).characters(`${argv.length}\r\n`);
-    for (const word of argv) {
-      const bytes = bytesOf(word);
-      out.u8(DOLLAR).characters(`${bytes.length}\r\n`);
+    out.u8(STAR).rawLatin1(`${argv.length}\r\n`);
+    for (const arg of argv) {
+      const bytes = argToBuffer(arg);
+      out.u8(DOLLAR).rawLatin1(`${bytes.length}\r\n`);
       if (bytes.length > COPIED_BYTES_MAX) {
-        pieces.push(out.finish(), bytes);
+        chunks.push(out.finish(), bytes);
         out = new ByteWriter(COPIED_BYTES_MAX);
       } else out.raw(bytes);
-      out.characters('\r\n');
+      out.rawLatin1('\r\n');
     }
   }
-  return [...pieces, out.finish()];
+  return [...chunks, out.finish()];
 }
 
-export function bytesOf(word: Word): Buffer {
-  return Buffer.isBuffer(word) ? word : Buffer.from(String(word));
+export function argToBuffer(arg: Arg): Buffer {
+  return Buffer.isBuffer(arg) ? arg : Buffer.from(String(arg));
 }
 
 /** Memory that a command takes, about. */
-export function sizeOf(argv: Argv): number {
+export function estimateCommandBytes(argv: Argv): number {
   let size = 0;
-  for (const word of argv) size += WORD_OVERHEAD_BYTES + (typeof word === 'number' ? 8 : word.length);
+  for (const arg of argv) size += ARG_OVERHEAD_BYTES + (typeof arg === 'number' ? 8 : arg.length);
   return size;
 }
 
-const WORD_OVERHEAD_BYTES = 64;
+const ARG_OVERHEAD_BYTES = 64;
 
 /** Options of SET and related commands whose argument may be any word. */
-const COMPARISONS: ReadonlySet<string> = new Set(['ifeq', 'ifne', 'ifdeq', 'ifdne']);
+const COMPARISON_OPTIONS: ReadonlySet<string> = new Set(['ifeq', 'ifne', 'ifdeq', 'ifdne']);
 
 /**
  * Finds the first of the `wanted` options, in lower case, from position `from` on. It skips user data that may look like an option: the operand of
- * a comparison, and the list after FIELDS, in which a field takes `wordsPerField` words. Returns -1 if there is none.
+ * a comparison, and the list after FIELDS, in which a field takes `argsPerField` words. Returns -1 if there is none.
  */
-export function findOption(argv: Argv, from: number, wanted: readonly string[], wordsPerField = 1): number {
+export function findOption(argv: Argv, from: number, wanted: readonly string[], argsPerField = 1): number {
   for (let at = from; at < argv.length; at++) {
-    const word = String(argv[at]).toLowerCase();
-    if (wanted.includes(word)) return at;
-    if (COMPARISONS.has(word)) at += 1;
-    else if (word === 'fields') at += 1 + wordsPerField * Number(String(argv[at + 1]));
+    const arg = String(argv[at]).toLowerCase();
+    if (wanted.includes(arg)) return at;
+    if (COMPARISON_OPTIONS.has(arg)) at += 1;
+    else if (arg === 'fields') at += 1 + argsPerField * Number(String(argv[at + 1]));
   }
   return -1;
 }

@@ -4,47 +4,48 @@ import type { Reply } from '../../resp/reply.js';
 import { type Env, pause } from '../../runtime/env.js';
 import type { Argv } from './command-encoding.js';
 
-export interface Asker {
+export interface CommandRunner {
   /** Resolves with the replies in the order of the commands, errors among them. Rejects when the connection is lost. */
-  askAll(commands: readonly Argv[]): Promise<readonly Reply[]>;
+  sendAll(commands: readonly Argv[]): Promise<readonly Reply[]>;
   /** Number of connections so far: a WATCH holds only for the connection that it was sent on. */
   readonly connections: number;
 }
 
 /** Temporary errors: the command may work later. */
-const PASSING = /^(?:UNCERTAIN|TRYAGAIN|CLUSTERDOWN|LOADING|MISCONF|BUSY|EXECABORT) |is not there yet/;
-const PAUSE_MS = 250;
+const TRANSIENT_ERROR =
+  /^(?:UNCERTAIN|TRYAGAIN|CLUSTERDOWN|LOADING|MISCONF|BUSY|EXECABORT) |is not there yet/;
+const RETRY_DELAY_MS = 250;
 const ATTEMPTS = 240;
 
-export function isPassing(errorText: string): boolean {
-  return PASSING.test(errorText);
+export function isTransientError(errorText: string): boolean {
+  return TRANSIENT_ERROR.test(errorText);
 }
 
 /** Runs commands that may be repeated: all of them again after a temporary error, for a minute at least. */
-export async function ask(
-  asker: Asker,
+export async function sendWithRetries(
+  runner: CommandRunner,
   env: Pick<Env, 'after'>,
   commands: readonly Argv[],
 ): Promise<readonly Reply[]> {
-  for (let left = ATTEMPTS; ; left--) {
+  for (let retriesLeft = ATTEMPTS; ; retriesLeft--) {
     try {
-      const replies = await asker.askAll(commands);
+      const replies = await runner.sendAll(commands);
       const errors = replies.flatMap((reply) => (reply.kind === 'error' ? [reply.text] : []));
       if (errors.length === 0) return replies;
-      if (!errors.some(isPassing)) return refused(errors[0]!);
-      if (left === 0) return refused(errors[0]!);
+      if (!errors.some(isTransientError)) return throwRejected(errors[0]!);
+      if (retriesLeft === 0) return throwRejected(errors[0]!);
     } catch (error) {
-      if (error instanceof Refused || left === 0) throw error;
+      if (error instanceof CommandRejected || retriesLeft === 0) throw error;
     }
-    await pause(env, PAUSE_MS);
+    await pause(env, RETRY_DELAY_MS);
   }
 }
 
 /** An error of the server that will not pass. */
-export class Refused extends Error {
+export class CommandRejected extends Error {
   override readonly name = 'Refused';
 }
 
-function refused(text: string): never {
-  throw new Refused(text);
+function throwRejected(text: string): never {
+  throw new CommandRejected(text);
 }

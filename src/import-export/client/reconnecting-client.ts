@@ -2,34 +2,34 @@
 
 import type { Reply } from '../../resp/reply.js';
 import type { Argv } from './command-encoding.js';
-import type { Asker } from './command-runner.js';
-import { Client } from './resp-client.js';
+import type { CommandRunner } from './command-runner.js';
+import { RespClient } from './resp-client.js';
 import type { ServerAddress } from './server-address.js';
 
-export class SteadyClient implements Asker {
+export class ReconnectingClient implements CommandRunner {
   connections = 0;
-  private client: Client | undefined;
+  private client: RespClient | undefined;
 
   private constructor(private readonly address: ServerAddress) {}
 
   /** Rejects when the first connection fails. */
-  static async open(address: ServerAddress): Promise<SteadyClient> {
-    const client = new SteadyClient(address);
-    await client.connected();
+  static async open(address: ServerAddress): Promise<ReconnectingClient> {
+    const client = new ReconnectingClient(address);
+    await client.ensureConnected();
     return client;
   }
 
-  async askAll(commands: readonly Argv[]): Promise<readonly Reply[]> {
-    return (await this.connected()).askAll(commands);
+  async sendAll(commands: readonly Argv[]): Promise<readonly Reply[]> {
+    return (await this.ensureConnected()).sendAll(commands);
   }
 
   close(): void {
     this.client?.close();
   }
 
-  private async connected(): Promise<Client> {
+  private async ensureConnected(): Promise<RespClient> {
     if (this.client?.isOpen === true) return this.client;
-    this.client = await Client.open(this.address);
+    this.client = await RespClient.open(this.address);
     this.connections += 1;
     return this.client;
   }

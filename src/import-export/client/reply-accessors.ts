@@ -1,36 +1,36 @@
 /** Reads replies whose shape is known. What isn't there is empty or undefined. */
 import type { Reply } from '../../resp/reply.js';
 
-type Maybe = Reply | undefined;
+type OptionalReply = Reply | undefined;
 
-export function itemsOf(reply: Maybe): readonly Reply[] {
+export function replyItems(reply: OptionalReply): readonly Reply[] {
   return reply !== undefined && 'items' in reply ? reply.items : [];
 }
 
-export function bytesOf(reply: Maybe): Buffer | undefined {
+export function replyBytes(reply: OptionalReply): Buffer | undefined {
   if (reply?.kind === 'latin1') return Buffer.from(reply.text, 'latin1');
   return reply?.kind === 'bulk' ? reply.bytes : undefined;
 }
 
-export function textOf(reply: Maybe): string | undefined {
-  return reply?.kind === 'simple' ? reply.text : bytesOf(reply)?.toString();
+export function replyText(reply: OptionalReply): string | undefined {
+  return reply?.kind === 'simple' ? reply.text : replyBytes(reply)?.toString();
 }
 
-export function numberOf(reply: Maybe): number | undefined {
+export function replyNumber(reply: OptionalReply): number | undefined {
   return reply?.kind === 'integer' ? Number(reply.value) : undefined;
 }
 
 /** The strings of an array. */
-export function stringsOf(reply: Maybe): readonly Buffer[] {
-  return itemsOf(reply).flatMap((item) => bytesOf(item) ?? []);
+export function replyStrings(reply: OptionalReply): readonly Buffer[] {
+  return replyItems(reply).flatMap((item) => replyBytes(item) ?? []);
 }
 
 /** Reads the reply of a command like SCAN: the next cursor, undefined at the end, and what it found. */
-export function scannedOf(reply: Maybe): {
+export function parseScanReply(reply: OptionalReply): {
   readonly next: string | undefined;
-  readonly found: readonly Buffer[];
+  readonly elements: readonly Buffer[];
 } {
-  const [cursor, found] = itemsOf(reply);
-  const next = textOf(cursor);
-  return { next: next === '0' ? undefined : next, found: stringsOf(found) };
+  const [cursor, elements] = replyItems(reply);
+  const next = replyText(cursor);
+  return { next: next === '0' ? undefined : next, elements: replyStrings(elements) };
 }

@@ -5,36 +5,36 @@ import type { Socket } from 'node:net';
 import { ReplyDecoder } from '../../resp/decoder.js';
 import type { Reply } from '../../resp/reply.js';
 import { type Argv, encodeCommands } from './command-encoding.js';
-import { isPassing, Refused } from './command-runner.js';
-import { type ServerAddress, shown, withCurrentCredentials } from './server-address.js';
-import { openSocket, reasonOf } from './socket.js';
+import { CommandRejected, isTransientError } from './command-runner.js';
+import { formatAddress, type ServerAddress, withCurrentCredentials } from './server-address.js';
+import { describeSocketError, openSocket } from './socket.js';
 
 /** The outcome of commands that were sent and not answered is unknown; or the server isn't ready for any. */
 export class Disconnected extends Error {
   override readonly name = 'Disconnected';
 }
 
-interface Asked {
+interface PendingPipeline {
   readonly count: number;
   readonly replies: Reply[];
   readonly resolve: (replies: readonly Reply[]) => void;
-  readonly reject: (why: Error) => void;
+  readonly reject: (error: Error) => void;
 }
 
 /** Longer than any node waits for a majority, and than it takes to read a large value. */
-const SILENCE_MS_MAX = 60_000;
+const REPLY_TIMEOUT_MS = 60_000;
 
-export class Client {
+export class RespClient {
   private readonly decoder = new ReplyDecoder();
-  private readonly asked: Asked[] = [];
-  private end: Error | undefined;
+  private readonly pending: PendingPipeline[] = [];
+  private closeError: Error | undefined;
 
   /** Connects, shows the password, and selects the address's database. */
-  static async open(server: ServerAddress): Promise<Client> {
+  static async open(server: ServerAddress): Promise<RespClient> {
     const address = withCurrentCredentials(server);
-    const client = new Client(await openSocket(address), shown(address));
+    const client = new RespClient(await openSocket(address), formatAddress(address));
     try {
-      await client.introduce(address);
+      await client.handshake(address);
     } catch (error) {
       client.close();
       throw error;
@@ -47,68 +47,69 @@ export class Client {
     private readonly server: string,
   ) {
     socket.on('data', (chunk: Buffer) => this.receive(chunk));
-    socket.on('error', (error) => this.fail(reasonOf(error)));
+    socket.on('error', (error) => this.fail(describeSocketError(error)));
     socket.on('close', () => this.fail('it closed the connection'));
-    socket.on('timeout', () => this.asked.length > 0 && this.fail(`no answer for ${SILENCE_MS_MAX} ms`));
-    socket.setTimeout(SILENCE_MS_MAX);
+    socket.on('timeout', () => this.pending.length > 0 && this.fail(`no answer for ${REPLY_TIMEOUT_MS} ms`));
+    socket.setTimeout(REPLY_TIMEOUT_MS);
   }
 
   get isOpen(): boolean {
-    return this.end === undefined;
+    return this.closeError === undefined;
   }
 
   /** Sends all commands in one write. Resolves with the replies in their order, errors among them. */
-  askAll(commands: readonly Argv[]): Promise<readonly Reply[]> {
-    if (this.end !== undefined) return Promise.reject(this.end);
+  sendAll(commands: readonly Argv[]): Promise<readonly Reply[]> {
+    if (this.closeError !== undefined) return Promise.reject(this.closeError);
     if (commands.length === 0) return Promise.resolve([]);
     this.socket.cork();
-    for (const piece of encodeCommands(commands)) this.socket.write(piece);
+    for (const chunk of encodeCommands(commands)) this.socket.write(chunk);
     this.socket.uncork();
     return new Promise((resolve, reject) => {
-      this.asked.push({ count: commands.length, replies: [], resolve, reject });
+      this.pending.push({ count: commands.length, replies: [], resolve, reject });
     });
   }
 
   /** Sends one command. Throws Refused for an error that will not pass. */
-  async ask(...argv: Argv): Promise<Reply> {
-    const [reply] = await this.askAll([argv]);
+  async send(...argv: Argv): Promise<Reply> {
+    const [reply] = await this.sendAll([argv]);
     if (reply!.kind !== 'error') return reply!;
-    if (isPassing(reply!.text)) throw new Disconnected(`${this.server} can't answer yet: ${reply!.text}`);
-    throw new Refused(`${this.server} refuses ${argv[0]}: ${reply!.text}`);
+    if (isTransientError(reply!.text))
+      throw new Disconnected(`${this.server} can't answer yet: ${reply!.text}`);
+    throw new CommandRejected(`${this.server} refuses ${argv[0]}: ${reply!.text}`);
   }
 
   close(): void {
     this.fail('closed');
   }
 
-  private async introduce({ user, password, database }: ServerAddress): Promise<void> {
-    if (password !== undefined) await this.ask('AUTH', ...(user === undefined ? [] : [user]), password);
-    if (database !== undefined) await this.ask('SELECT', database);
+  private async handshake({ user, password, database }: ServerAddress): Promise<void> {
+    if (password !== undefined) await this.send('AUTH', ...(user === undefined ? [] : [user]), password);
+    if (database !== undefined) await this.send('SELECT', database);
   }
 
   private receive(chunk: Buffer): void {
     try {
       this.decoder.feed(chunk);
       for (let reply = this.decoder.next(); reply !== undefined; reply = this.decoder.next())
-        this.settle(reply);
+        this.dispatchReply(reply);
     } catch (error) {
       this.fail((error as Error).message);
     }
   }
 
-  private settle(reply: Reply): void {
-    const [first] = this.asked;
+  private dispatchReply(reply: Reply): void {
+    const [first] = this.pending;
     if (first === undefined) return this.fail('it answers what nobody asked');
     first.replies.push(reply);
     if (first.replies.length < first.count) return;
-    this.asked.shift();
+    this.pending.shift();
     first.resolve(first.replies);
   }
 
-  private fail(why: string): void {
-    if (this.end !== undefined) return;
-    this.end = new Disconnected(`the connection to ${this.server} is lost: ${why}`);
+  private fail(reason: string): void {
+    if (this.closeError !== undefined) return;
+    this.closeError = new Disconnected(`the connection to ${this.server} is lost: ${reason}`);
     this.socket.destroy();
-    for (const { reject } of this.asked.splice(0)) reject(this.end);
+    for (const { reject } of this.pending.splice(0)) reject(this.closeError);
   }
 }

@@ -26,27 +26,27 @@ export function withCurrentCredentials(address: ServerAddress): ServerAddress {
 }
 
 const DEFAULT_PORT = 6379;
-const URL_FORM = 'redis://user:password@host:port/database, or rediss:// for TLS';
+const URL_SYNTAX = 'redis://user:password@host:port/database, or rediss:// for TLS';
 
 export function isServerUrl(text: string): boolean {
   return /^rediss?:\/\//i.test(text);
 }
 
 export function parseAddress(text: string): ServerAddress {
-  const url = urlOf(isServerUrl(text) ? text : `redis://${text}`);
+  const url = tryParseUrl(isServerUrl(text) ? text : `redis://${text}`);
   if (url === undefined || url.hostname === '' || url.search !== '' || url.hash !== '')
-    throw new Error(`${shownText(text)} is no address of a server, expected ${URL_FORM}`);
+    throw new Error(`${redactCredentials(text)} is no address of a server, expected ${URL_SYNTAX}`);
   return {
     host: url.hostname.replace(/^\[|\]$/g, ''),
     port: url.port === '' ? DEFAULT_PORT : Number(url.port),
     isTls: url.protocol === 'rediss:',
-    user: decoded(url.username),
-    password: decoded(url.password),
-    database: decoded(url.pathname.slice(1)),
+    user: decodeComponent(url.username),
+    password: decodeComponent(url.password),
+    database: decodeComponent(url.pathname.slice(1)),
   };
 }
 
-function urlOf(text: string): URL | undefined {
+function tryParseUrl(text: string): URL | undefined {
   try {
     return new URL(text);
   } catch {
@@ -54,7 +54,7 @@ function urlOf(text: string): URL | undefined {
   }
 }
 
-function decoded(part: string): string | undefined {
+function decodeComponent(part: string): string | undefined {
   if (part === '') return undefined;
   try {
     return decodeURIComponent(part);
@@ -64,10 +64,10 @@ function decoded(part: string): string | undefined {
 }
 
 /** The text without what stands before the last @, which may be a secret. */
-function shownText(text: string): string {
+function redactCredentials(text: string): string {
   return JSON.stringify(text.replace(/^(rediss?:\/\/)?.*@/i, '$1'));
 }
 
-export function shown({ host, port }: Pick<ServerAddress, 'host' | 'port'>): string {
+export function formatAddress({ host, port }: Pick<ServerAddress, 'host' | 'port'>): string {
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
 }

@@ -19,9 +19,9 @@ export class Spool {
       this.file = await open(this.path, 'wx+', 0o600);
       await unlink(this.path);
     }
-    for (let done = 0; done < bytes.length; ) {
-      const { bytesWritten } = await this.file.write(bytes, done, bytes.length - done, this.length);
-      done += bytesWritten;
+    for (let written = 0; written < bytes.length; ) {
+      const { bytesWritten } = await this.file.write(bytes, written, bytes.length - written, this.length);
+      written += bytesWritten;
       this.length += bytesWritten;
     }
   }
@@ -33,10 +33,10 @@ export class Spool {
 
   async *read(): AsyncGenerator<Buffer, void> {
     for (let at = 0; at < this.length; ) {
-      const piece = Buffer.allocUnsafe(Math.min(READ_BYTES, this.length - at));
-      const { bytesRead } = await this.file!.read(piece, 0, piece.length, at);
+      const chunk = Buffer.allocUnsafe(Math.min(READ_BYTES, this.length - at));
+      const { bytesRead } = await this.file!.read(chunk, 0, chunk.length, at);
       if (bytesRead === 0) throw new Error('a temporary file has become shorter');
-      yield piece.subarray(0, bytesRead);
+      yield chunk.subarray(0, bytesRead);
       at += bytesRead;
     }
   }

@@ -2,25 +2,31 @@
  * Exports a table as an RDB file. Each key is consistent in itself, but keys are read at different moments.
  */
 
-import { openPayload } from '../../rdb/dump-payload.js';
-import { databaseItem, fileHead, keyItem, libraryItem, sealedFile } from '../../rdb/file-writer.js';
+import { decodeDumpPayload } from '../../rdb/dump-payload.js';
+import {
+  encodeFileHeader,
+  encodeKey,
+  encodeLibrary,
+  encodeSelectDatabase,
+  withRdbTrailer,
+} from '../../rdb/file-writer.js';
 import type { Reply } from '../../resp/reply.js';
 import type { Env } from '../../runtime/env.js';
 import type { Argv } from '../client/command-encoding.js';
-import { type Asker, ask, Refused } from '../client/command-runner.js';
-import { bytesOf, itemsOf, numberOf, scannedOf, textOf } from '../client/reply-accessors.js';
-import { expiryOf, LargeValues } from './large-value-reader.js';
+import { CommandRejected, type CommandRunner, sendWithRetries } from '../client/command-runner.js';
+import { parseScanReply, replyBytes, replyItems, replyNumber, replyText } from '../client/reply-accessors.js';
+import { LargeValueReader, parseExpiryReply } from './large-value-reader.js';
 import type { Spool } from './spool.js';
 
-export interface ExportHost {
-  readonly asker: Asker;
+export interface ExportDeps {
+  readonly runner: CommandRunner;
   readonly env: Pick<Env, 'after' | 'wallMs'>;
   /** Holds one large value at a time. */
   readonly spool: Spool;
   /** Exports no keys. */
   readonly onlyFunctions?: boolean;
   /** Called after each key. */
-  readonly wrote?: () => void;
+  readonly onKeyExported?: () => void;
 }
 
 const SCAN_COUNT = 1000;
@@ -29,51 +35,51 @@ const LARGE_BYTES = 1024 * 1024;
 /** Small values are requested together, up to this many bytes. */
 const BATCH_BYTES = 4 * 1024 * 1024;
 /** The version of Redis that the file names as its writer. */
-const AS_VERSION = '7.0.0';
+const REPORTED_REDIS_VERSION = '7.0.0';
 
-type Scanned = ReturnType<typeof scannedOf>;
+type ScanPage = ReturnType<typeof parseScanReply>;
 
-interface Sized {
+interface KeyInfo {
   readonly key: Buffer;
   readonly bytes: number;
   readonly type: string;
 }
 
-export function exportedFile(host: ExportHost): AsyncGenerator<Buffer, void> {
-  return sealedFile(new TableExport(host).items());
+export function exportRdb(deps: ExportDeps): AsyncGenerator<Buffer, void> {
+  return withRdbTrailer(new TableExport(deps).items());
 }
 
 class TableExport {
-  private readonly large: LargeValues;
+  private readonly largeValues: LargeValueReader;
 
-  constructor(private readonly host: ExportHost) {
-    this.large = new LargeValues(host.asker, host.env, host.spool);
+  constructor(private readonly deps: ExportDeps) {
+    this.largeValues = new LargeValueReader(deps.runner, deps.env, deps.spool);
   }
 
   async *items(): AsyncGenerator<Buffer, void> {
-    const seconds = String(Math.floor(this.host.env.wallMs() / 1000));
-    yield fileHead({ 'redis-ver': AS_VERSION, 'redis-bits': '64', ctime: seconds });
-    for (const code of await this.libraries()) yield libraryItem(code);
-    if (this.host.onlyFunctions) return;
-    yield databaseItem(0);
+    const seconds = String(Math.floor(this.deps.env.wallMs() / 1000));
+    yield encodeFileHeader({ 'redis-ver': REPORTED_REDIS_VERSION, 'redis-bits': '64', ctime: seconds });
+    for (const code of await this.libraries()) yield encodeLibrary(code);
+    if (this.deps.onlyFunctions) return;
+    yield encodeSelectDatabase(0);
     for (let cursor: string | undefined = '0'; cursor !== undefined; ) {
       const [reply] = await this.read([['SCAN', cursor, 'COUNT', SCAN_COUNT]]);
-      const { next, found }: Scanned = scannedOf(reply);
-      yield* this.page(found);
+      const { next, elements }: ScanPage = parseScanReply(reply);
+      yield* this.exportPage(elements);
       cursor = next;
     }
   }
 
   private async libraries(): Promise<readonly Buffer[]> {
     const [list] = await this.read([['FUNCTION', 'LIST', 'WITHCODE']]);
-    return itemsOf(list).flatMap((library) => {
-      const words = itemsOf(library);
-      const at = words.findIndex((word) => textOf(word) === 'library_code');
-      return at < 0 ? [] : (bytesOf(words[at + 1]) ?? []);
+    return replyItems(list).flatMap((library) => {
+      const fields = replyItems(library);
+      const at = fields.findIndex((field) => replyText(field) === 'library_code');
+      return at < 0 ? [] : (replyBytes(fields[at + 1]) ?? []);
     });
   }
 
-  private async *page(keys: readonly Buffer[]): AsyncGenerator<Buffer, void> {
+  private async *exportPage(keys: readonly Buffer[]): AsyncGenerator<Buffer, void> {
     if (keys.length === 0) return;
     const sizes = await this.read(
       keys.flatMap((key): Argv[] => [
@@ -81,50 +87,54 @@ class TableExport {
         ['TYPE', key],
       ]),
     );
-    const sized = keys.map(
-      (key, at): Sized => ({ key, bytes: numberOf(sizes[2 * at]) ?? 0, type: textOf(sizes[2 * at + 1])! }),
+    const infos = keys.map(
+      (key, at): KeyInfo => ({
+        key,
+        bytes: replyNumber(sizes[2 * at]) ?? 0,
+        type: replyText(sizes[2 * at + 1])!,
+      }),
     );
-    for (const one of sized) if (one.bytes > LARGE_BYTES) yield* this.largeKey(one);
-    const small = sized.filter(({ bytes }) => bytes <= LARGE_BYTES);
-    for (const batch of batchesOf(small)) yield* this.smallKeys(batch);
+    for (const info of infos) if (info.bytes > LARGE_BYTES) yield* this.exportLargeKey(info);
+    const small = infos.filter(({ bytes }) => bytes <= LARGE_BYTES);
+    for (const batch of batchBySize(small)) yield* this.exportSmallKeys(batch);
   }
 
-  private async *smallKeys(sized: readonly Sized[]): AsyncGenerator<Buffer, void> {
+  private async *exportSmallKeys(infos: readonly KeyInfo[]): AsyncGenerator<Buffer, void> {
     const replies = await this.read(
-      sized.flatMap(({ key }): Argv[] => [['MULTI'], ['PEXPIRETIME', key], ['DUMP', key], ['EXEC']]),
+      infos.flatMap(({ key }): Argv[] => [['MULTI'], ['PEXPIRETIME', key], ['DUMP', key], ['EXEC']]),
     );
-    for (const [at, { key }] of sized.entries()) {
-      const [expiry, dump] = itemsOf(replies[4 * at + 3]);
+    for (const [at, { key }] of infos.entries()) {
+      const [expiry, dump] = replyItems(replies[4 * at + 3]);
       if (dump?.kind === 'error')
-        throw new Refused(`key ${JSON.stringify(key.toString())} can't be exported: ${dump.text}`);
-      const payload = bytesOf(dump);
+        throw new CommandRejected(`key ${JSON.stringify(key.toString())} can't be exported: ${dump.text}`);
+      const payload = replyBytes(dump);
       // The key has gone meanwhile.
       if (payload === undefined) continue;
-      yield* keyItem(key, expiryOf(expiry), openPayload(payload)!.value);
-      this.host.wrote?.();
+      yield* encodeKey(key, parseExpiryReply(expiry), decodeDumpPayload(payload)!.value);
+      this.deps.onKeyExported?.();
     }
   }
 
-  private async *largeKey(sized: Sized): AsyncGenerator<Buffer, void> {
-    const { key, type } = sized;
-    const found = await this.large.read(key, type);
-    if (found === undefined) return yield* this.smallKeys([sized]);
-    yield* keyItem(key, found.expireAtMs, found.head);
-    yield* this.host.spool.read();
-    this.host.wrote?.();
+  private async *exportLargeKey(info: KeyInfo): AsyncGenerator<Buffer, void> {
+    const { key, type } = info;
+    const value = await this.largeValues.read(key, type);
+    if (value === undefined) return yield* this.exportSmallKeys([info]);
+    yield* encodeKey(key, value.expireAtMs, value.head);
+    yield* this.deps.spool.read();
+    this.deps.onKeyExported?.();
   }
 
   private read(commands: readonly Argv[]): Promise<readonly Reply[]> {
-    return ask(this.host.asker, this.host.env, commands);
+    return sendWithRetries(this.deps.runner, this.deps.env, commands);
   }
 }
 
-function* batchesOf(sized: readonly Sized[]): Generator<readonly Sized[]> {
-  let batch: Sized[] = [];
+function* batchBySize(infos: readonly KeyInfo[]): Generator<readonly KeyInfo[]> {
+  let batch: KeyInfo[] = [];
   let bytes = 0;
-  for (const one of sized) {
-    batch.push(one);
-    bytes += one.bytes;
+  for (const info of infos) {
+    batch.push(info);
+    bytes += info.bytes;
     if (bytes < BATCH_BYTES) continue;
     yield batch;
     batch = [];

@@ -1,94 +1,96 @@
 /**
  * Finds everything in an RDB file that would stop its copy, before the first write: so a file is loaded as a whole or not at all.
  */
-import { type RdbItem, shownKey } from '../../rdb/file-reader.js';
-import { comesInChunks } from '../../rdb/filter-chunks.js';
-import type { Part } from '../../rdb/value.js';
-import type { TableOf } from '../source/command-translator.js';
-import { foreignText } from './rdb-loader.js';
+import { formatKey, type RdbItem } from '../../rdb/file-reader.js';
+import { supportsLoadChunk } from '../../rdb/filter-chunks.js';
+import type { ValuePart } from '../../rdb/value.js';
+import type { DatabaseToTable } from '../source/command-translator.js';
+import { describeUnsupportedKey } from './rdb-loader.js';
 
-export interface CheckHost {
-  readonly tableOf: TableOf;
+export interface FileCheckDeps {
+  readonly tableOf: DatabaseToTable;
   readonly skipsModules: boolean;
   /** The largest word of a command that the target takes. */
-  readonly wordBytesMax: number;
+  readonly argBytesMax: number;
 }
 
-type ModulePart = Extract<Part, { kind: 'module' }>;
+type ModulePart = Extract<ValuePart, { kind: 'module' }>;
 
 /** A module's element without a string's bytes. */
-const ELEMENT_BYTES_MAX = 10;
-const NAMED_MAX = 10;
+const ELEMENT_OVERHEAD_BYTES_MAX = 10;
+const LISTED_PROBLEMS_MAX = 10;
 
 export class FileCheck {
   keys = 0;
   /** Tables that will get keys. */
   readonly tables = new Set<string>();
   private table: string | undefined;
-  private readonly obstacles: string[] = [];
-  private obstaclesMore = 0;
+  private readonly problems: string[] = [];
+  private unlistedProblems = 0;
   private key: Buffer = Buffer.alloc(0);
   private isTooLarge = false;
   /** Size of a module's value, which is sent as one word. */
   private moduleBytes = 0;
 
-  constructor(private readonly host: CheckHost) {
-    this.table = host.tableOf(0);
+  constructor(private readonly deps: FileCheckDeps) {
+    this.table = deps.tableOf(0);
   }
 
-  take(item: RdbItem): void {
+  checkItem(item: RdbItem): void {
     const { table } = this;
-    if (item.kind === 'database') this.table = this.host.tableOf(item.number);
+    if (item.kind === 'database') this.table = this.deps.tableOf(item.number);
     if (table === undefined) return;
     switch (item.kind) {
       case 'array':
       case 'module':
-        if (!this.host.skipsModules && item.key !== undefined)
-          this.add(`${foreignText(item)} (--skip-modules leaves it out)`);
+        if (!this.deps.skipsModules && item.key !== undefined)
+          this.addProblem(`${describeUnsupportedKey(item)} (--skip-modules leaves it out)`);
         return;
       case 'key':
         this.tables.add(table);
         this.key = item.key;
-        this.isTooLarge = this.exceeds([item.key]);
+        this.isTooLarge = this.exceedsArgLimit([item.key]);
         this.moduleBytes = 0;
         return;
       case 'part':
         if (item.part.kind === 'module') this.addModulePart(item.part);
-        else this.isTooLarge ||= this.exceeds(wordsOf(item.part));
+        else this.isTooLarge ||= this.exceedsArgLimit(partArgs(item.part));
         return;
       case 'valueEnd':
         this.keys += 1;
         if (this.isTooLarge)
-          this.add(`key ${shownKey(this.key)} has more than ${this.host.wordBytesMax} bytes in one word`);
+          this.addProblem(
+            `key ${formatKey(this.key)} has more than ${this.deps.argBytesMax} bytes in one word`,
+          );
     }
   }
 
   /** Throws if anything would stop the copy. */
-  end(path: string): void {
-    if (this.obstacles.length === 0) return;
-    const more = this.obstaclesMore === 0 ? '' : `; and ${this.obstaclesMore} more such keys`;
-    throw new Error(`${path} can't be copied, and nothing was written: ${this.obstacles.join('; ')}${more}`);
+  throwIfFailed(path: string): void {
+    if (this.problems.length === 0) return;
+    const more = this.unlistedProblems === 0 ? '' : `; and ${this.unlistedProblems} more such keys`;
+    throw new Error(`${path} can't be copied, and nothing was written: ${this.problems.join('; ')}${more}`);
   }
 
-  private add(obstacle: string): void {
-    if (this.obstacles.length < NAMED_MAX) this.obstacles.push(obstacle);
-    else this.obstaclesMore += 1;
+  private addProblem(problem: string): void {
+    if (this.problems.length < LISTED_PROBLEMS_MAX) this.problems.push(problem);
+    else this.unlistedProblems += 1;
   }
 
   private addModulePart(part: ModulePart): void {
-    if (comesInChunks(part)) return;
+    if (supportsLoadChunk(part)) return;
     const { elements } = part;
     for (const element of elements)
-      this.moduleBytes += ELEMENT_BYTES_MAX + (element.kind === 'string' ? element.bytes.length : 0);
-    this.isTooLarge ||= this.moduleBytes > this.host.wordBytesMax;
+      this.moduleBytes += ELEMENT_OVERHEAD_BYTES_MAX + (element.kind === 'string' ? element.bytes.length : 0);
+    this.isTooLarge ||= this.moduleBytes > this.deps.argBytesMax;
   }
 
-  private exceeds(words: readonly Buffer[]): boolean {
-    return words.some(({ length }) => length > this.host.wordBytesMax);
+  private exceedsArgLimit(args: readonly Buffer[]): boolean {
+    return args.some(({ length }) => length > this.deps.argBytesMax);
   }
 }
 
-function wordsOf(part: Exclude<Part, ModulePart>): readonly Buffer[] {
+function partArgs(part: Exclude<ValuePart, ModulePart>): readonly Buffer[] {
   switch (part.kind) {
     case 'string':
       return [part.bytes];
@@ -97,7 +99,7 @@ function wordsOf(part: Exclude<Part, ModulePart>): readonly Buffer[] {
     case 'zset':
       return part.members.map(({ member }) => member);
     case 'stream':
-      return part.entries.flatMap(({ words }) => words);
+      return part.entries.flatMap(({ fieldsAndValues }) => fieldsAndValues);
     default:
       return part.elements;
   }

@@ -6,24 +6,24 @@ import { createReadStream } from 'node:fs';
 import { type RdbItem, RdbReader } from '../../rdb/file-reader.js';
 import { MalformedValue } from '../../rdb/input.js';
 import type { Env } from '../../runtime/env.js';
-import { ask } from '../client/command-runner.js';
-import { SteadyClient } from '../client/reconnecting-client.js';
-import { itemsOf as itemsOfReply, textOf } from '../client/reply-accessors.js';
+import { sendWithRetries } from '../client/command-runner.js';
+import { ReconnectingClient } from '../client/reconnecting-client.js';
+import { replyItems as itemsOfReply, replyText } from '../client/reply-accessors.js';
 import type { ServerAddress } from '../client/server-address.js';
 import type { Master } from '../source/cluster-masters.js';
-import type { TableOf } from '../source/command-translator.js';
-import type { Lag } from '../source/replication-lag.js';
-import { Follower, type FollowerHost } from '../source/replicator.js';
-import { releaseExpiries } from '../target/deferred-expiries.js';
-import { Target } from '../target/import-target.js';
+import type { DatabaseToTable } from '../source/command-translator.js';
+import type { ReplicationLag } from '../source/replication-lag.js';
+import { Replicator, type ReplicatorDeps } from '../source/replicator.js';
+import { restoreExpiries } from '../target/deferred-expiries.js';
+import { ImportTarget } from '../target/import-target.js';
 import { KeyFinder } from '../target/key-finder.js';
-import { Tables } from '../target/target-tables.js';
+import { TargetTables } from '../target/target-tables.js';
 import { FileCheck } from './file-check.js';
-import { Loader } from './rdb-loader.js';
+import { RdbLoader } from './rdb-loader.js';
 
 export interface ImportOptions {
   readonly to: ServerAddress;
-  readonly tableOf: TableOf;
+  readonly tableOf: DatabaseToTable;
   /** The table for functions, where the source has no keys. */
   readonly firstTable: string;
   readonly mayMerge: boolean;
@@ -32,60 +32,60 @@ export interface ImportOptions {
   readonly isLive: boolean;
 }
 
-export interface ImportHost {
+export interface ImportDeps {
   readonly env: Env;
-  say(text: string): void;
+  report(text: string): void;
 }
 
 const FILE_CHUNK_BYTES = 1024 * 1024;
 const RUN_ID_BYTES = 8;
 /** Nothing, or the mark that old versions of redis-cli leave there. */
-const BEHIND_END = /^([0-9a-f]{40})?$/;
-const GOES_ON =
+const ALLOWED_TRAILER = /^([0-9a-f]{40})?$/;
+const TRAILING_DATA_ERROR =
   'goes on behind its data: an append-only file has the newest changes there. Let that server write an RDB file (BGSAVE)';
 
 /** What all imports need: a way into the target. */
-export class Import {
+export class Importer {
   private constructor(
-    readonly host: Omit<FollowerHost, 'hasSiblings' | 'lag' | 'owns'>,
+    readonly deps: Omit<ReplicatorDeps, 'hasSiblings' | 'lag' | 'owns'>,
     private readonly options: Pick<ImportOptions, 'firstTable' | 'isLive'>,
-    private readonly client: SteadyClient,
+    private readonly client: ReconnectingClient,
   ) {}
 
-  static async begin(options: ImportOptions, { env, say }: ImportHost): Promise<Import> {
+  static async open(options: ImportOptions, { env, report }: ImportDeps): Promise<Importer> {
     const { to, mayMerge, isLive, skipsModules } = options;
-    const client = await SteadyClient.open({ ...to, database: undefined });
-    let lastWhy = '';
-    const waits = (why: string): void => {
-      if (why !== lastWhy) say(`the target takes nothing just now: ${why}`);
-      lastWhy = why;
+    const client = await ReconnectingClient.open({ ...to, database: undefined });
+    let lastReason = '';
+    const onRetry = (reason: string): void => {
+      if (reason !== lastReason) report(`the target takes nothing just now: ${reason}`);
+      lastReason = reason;
     };
-    const [commands] = await ask(client, env, [['COMMAND']]);
+    const [commands] = await sendWithRetries(client, env, [['COMMAND']]);
     const finder = new KeyFinder(commands!);
     const runId = randomBytes(RUN_ID_BYTES).toString('hex');
-    const target = new Target(
-      { address: to, env, runId, waits, holdsExpiries: isLive, skipsModules },
+    const target = new ImportTarget(
+      { address: to, env, runId, onRetry, defersExpiries: isLive, skipsModules },
       finder,
     );
-    const tables = new Tables(client, env, target, mayMerge, say);
-    return new Import({ ...options, env, say, target, tables }, options, client);
+    const tables = new TargetTables(client, env, target, mayMerge, report);
+    return new Importer({ ...options, env, report, target, tables }, options, client);
   }
 
-  follow({ address, owns }: Master, lag: Lag, hasSiblings: boolean): Follower {
-    return new Follower(address, { ...this.host, owns, lag, hasSiblings });
+  createReplicator({ address, owns }: Master, lag: ReplicationLag, hasSiblings: boolean): Replicator {
+    return new Replicator(address, { ...this.deps, owns, lag, hasSiblings });
   }
 
   /** Loads a file. Nothing is written before the whole file has been read once and found sound. */
-  async loadFile(path: string, progress: (share: string) => void): Promise<Loader> {
+  async loadFile(path: string, progress: (message: string) => void): Promise<RdbLoader> {
     const { keys, tables } = await this.checkFile(path, progress);
-    const loader = new Loader(this.host);
+    const loader = new RdbLoader(this.deps);
     try {
-      for (const table of tables) await this.host.tables.enter(table);
-      for await (const item of itemsOf(path)) {
-        await loader.take(item);
+      for (const table of tables) await this.deps.tables.prepare(table);
+      for await (const item of readRdbItems(path)) {
+        await loader.loadItem(item);
         if (item.kind === 'valueEnd') progress(`${loader.keys} of ${keys} keys loaded`);
       }
-      await this.host.target.drained();
+      await this.deps.target.drained();
     } catch (error) {
       throw await this.explainFailure(error as Error);
     }
@@ -94,13 +94,13 @@ export class Import {
 
   /** Adds to the error what the import has left in the target. No more commands may be added. */
   async explainFailure(error: Error): Promise<Error> {
-    await this.host.target.drained().catch(() => {});
+    await this.deps.target.drained().catch(() => {});
     return new Error(`${error.message}; ${this.describeLeftovers()}`);
   }
 
   /** Describes the state of the target after an import that ended before it had all data. */
   describeLeftovers(): string {
-    const { target, mayMerge } = this.host;
+    const { target, mayMerge } = this.deps;
     const tables = [...target.writtenTables].sort();
     if (tables.length === 0) return 'no keys were copied';
     const advice = mayMerge ? 'run the import again with --merge' : 'empty it before you begin again';
@@ -109,47 +109,49 @@ export class Import {
 
   /** Finishes the copy: writes what is left, and gives keys their real expiries. */
   async finish(): Promise<void> {
-    const { target, tables, env } = this.host;
-    await tables.enterForFunctions(this.options.firstTable);
+    const { target, tables, env } = this.deps;
+    await tables.prepareForFunctions(this.options.firstTable);
     await target.finish();
     if (this.options.isLive)
-      for (const table of tables.all) await releaseExpiries(this.client, env, table, target.hasHeldFields);
+      for (const table of tables.all)
+        await restoreExpiries(this.client, env, table, target.hasDeferredFieldExpiries);
     this.close();
   }
 
-  private async checkFile(path: string, progress: (share: string) => void): Promise<FileCheck> {
-    const { tableOf, skipsModules } = this.host;
+  private async checkFile(path: string, progress: (message: string) => void): Promise<FileCheck> {
+    const { tableOf, skipsModules } = this.deps;
     // Without the right to CONFIG there is no limit here, and the target refuses what is too large.
-    const [reply] = await this.client.askAll([['CONFIG', 'GET', 'proto-max-bulk-len']]);
-    const wordBytesMax = Number(textOf(itemsOfReply(reply)[1]) ?? Number.POSITIVE_INFINITY);
-    const check = new FileCheck({ tableOf, skipsModules, wordBytesMax });
-    for await (const item of itemsOf(path)) {
-      check.take(item);
+    const [reply] = await this.client.sendAll([['CONFIG', 'GET', 'proto-max-bulk-len']]);
+    const argBytesMax = Number(replyText(itemsOfReply(reply)[1]) ?? Number.POSITIVE_INFINITY);
+    const check = new FileCheck({ tableOf, skipsModules, argBytesMax });
+    for await (const item of readRdbItems(path)) {
+      check.checkItem(item);
       if (item.kind === 'valueEnd') progress(`${check.keys} keys checked`);
     }
-    check.end(path);
+    check.throwIfFailed(path);
     return check;
   }
 
   close(): void {
-    this.host.target.close();
+    this.deps.target.close();
     this.client.close();
   }
 }
 
-async function* itemsOf(path: string): AsyncGenerator<RdbItem, void> {
+async function* readRdbItems(path: string): AsyncGenerator<RdbItem, void> {
   const reader = new RdbReader();
-  let isOver = false;
+  let hasReachedEnd = false;
   try {
     for await (const chunk of createReadStream(path, { highWaterMark: FILE_CHUNK_BYTES })) {
       reader.feed(chunk as Buffer);
       for (let item = reader.next(); item !== undefined; item = reader.next()) {
         yield item;
-        isOver = item.kind === 'end';
+        hasReachedEnd = item.kind === 'end';
       }
-      if (isOver && !BEHIND_END.test(reader.rest().toString('latin1'))) throw new Error(`${path} ${GOES_ON}`);
+      if (hasReachedEnd && !ALLOWED_TRAILER.test(reader.unreadBytes().toString('latin1')))
+        throw new Error(`${path} ${TRAILING_DATA_ERROR}`);
     }
-    if (isOver) return;
+    if (hasReachedEnd) return;
   } catch (error) {
     if (error instanceof MalformedValue)
       throw new Error(`${path} is no sound RDB file, or newer than those that are known: ${error.message}`);

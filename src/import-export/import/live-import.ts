@@ -4,14 +4,14 @@
 
 import type { Env, Timer } from '../../runtime/env.js';
 import { maxOf } from '../../util/lists.js';
-import { shown } from '../client/server-address.js';
+import { formatAddress } from '../client/server-address.js';
 import type { Master } from '../source/cluster-masters.js';
-import { MasterClock } from '../source/master-monitor.js';
-import { type Follower, ReshardingDetected } from '../source/replicator.js';
-import type { Import } from './importer.js';
+import { MasterMonitor } from '../source/master-monitor.js';
+import { type Replicator, ReshardingDetected } from '../source/replicator.js';
+import type { Importer } from './importer.js';
 
 export interface LiveProgress {
-  readonly isFollowing: boolean;
+  readonly isStreaming: boolean;
   readonly keys: number;
   readonly bytes: number;
   readonly lagBytes: number;
@@ -20,29 +20,29 @@ export interface LiveProgress {
 
 const TICK_MS = 1000;
 /** Clients have left the source when none has changed anything for this long, and the copy has everything. */
-const QUIET_MS = 3000;
+const IDLE_MS = 3000;
 
-interface Copy {
-  readonly follower: Follower;
-  readonly clock: MasterClock;
+interface MasterImport {
+  readonly replicator: Replicator;
+  readonly monitor: MasterMonitor;
 }
 
-export class LiveCopy {
-  private readonly copies: readonly Copy[];
+export class LiveImport {
+  private readonly imports: readonly MasterImport[];
   private timer: Timer | undefined;
   private isStopping = false;
-  private isOver = false;
+  private isFinished = false;
 
   constructor(
-    private readonly into: Import,
+    private readonly importer: Importer,
     masters: readonly Master[],
     /** Ends the copy once the sources are quiet. */
-    private readonly cutsOver: boolean,
-    private readonly show: (progress: LiveProgress) => void,
+    private readonly stopsWhenIdle: boolean,
+    private readonly onProgress: (progress: LiveProgress) => void,
   ) {
-    this.copies = masters.map((master) => {
-      const clock = new MasterClock(master.address);
-      return { follower: into.follow(master, clock.lag, masters.length > 1), clock };
+    this.imports = masters.map((master) => {
+      const monitor = new MasterMonitor(master.address);
+      return { replicator: importer.createReplicator(master, monitor.lag, masters.length > 1), monitor };
     });
   }
 
@@ -50,45 +50,45 @@ export class LiveCopy {
   async run(): Promise<readonly string[]> {
     this.timer = this.env.after(TICK_MS, () => void this.tick());
     try {
-      await this.enterTables().catch(async (error: Error) => {
-        throw await this.into.explainFailure(error);
+      await this.prepareTables().catch(async (error: Error) => {
+        throw await this.importer.explainFailure(error);
       });
-      await this.followAll();
-      await this.into.finish();
-      return await Promise.all(this.copies.map((copy) => ended(copy)));
+      await this.replicateAll();
+      await this.importer.finish();
+      return await Promise.all(this.imports.map((masterImport) => summarize(masterImport)));
     } finally {
-      this.isOver = true;
+      this.isFinished = true;
       this.timer?.cancel();
-      for (const { follower, clock } of this.copies) {
-        follower.close();
-        clock.close();
+      for (const { replicator, monitor } of this.imports) {
+        replicator.close();
+        monitor.close();
       }
     }
   }
 
   /** Enters all tables before the first write: one that is refused later would leave half a copy. */
-  private async enterTables(): Promise<void> {
-    const { tableOf, tables } = this.into.host;
-    const databases = await Promise.all(this.copies.map(({ clock }) => clock.databases()));
+  private async prepareTables(): Promise<void> {
+    const { tableOf, tables } = this.importer.deps;
+    const databases = await Promise.all(this.imports.map(({ monitor }) => monitor.databases()));
     for (const database of new Set(databases.flat())) {
       const table = tableOf(database);
-      if (table !== undefined) await tables.enter(table);
+      if (table !== undefined) await tables.prepare(table);
     }
   }
 
   /** Follows all masters. When one is lost after its data had arrived whole, the copy is finished, as it is still useful. */
-  private async followAll(): Promise<void> {
+  private async replicateAll(): Promise<void> {
     try {
-      const all = Promise.all(this.copies.map(({ follower }) => follower.run()));
-      await Promise.race([all, this.into.host.target.failed]);
+      const all = Promise.all(this.imports.map(({ replicator }) => replicator.run()));
+      await Promise.race([all, this.importer.deps.target.failed]);
     } catch (error) {
-      for (const { follower } of this.copies) follower.close();
-      if (!this.progress.isFollowing || error instanceof ReshardingDetected)
-        throw await this.into.explainFailure(error as Error);
-      await this.into.finish().catch((why: Error) => {
-        const left = 'marks, and expiries in the far future, are left in the table';
+      for (const { replicator } of this.imports) replicator.close();
+      if (!this.progress.isStreaming || error instanceof ReshardingDetected)
+        throw await this.importer.explainFailure(error as Error);
+      await this.importer.finish().catch((finishError: Error) => {
+        const leftovers = 'marks, and expiries in the far future, are left in the table';
         throw new Error(
-          `${(error as Error).message}; and the copy could not be finished (${why.message}): ${left}`,
+          `${(error as Error).message}; and the copy could not be finished (${finishError.message}): ${leftovers}`,
         );
       });
       throw new Error(`${(error as Error).message}; the data and the changes up to that point were copied`);
@@ -97,45 +97,47 @@ export class LiveCopy {
 
   /** Stops once everything has arrived that the masters have done until now. False: their data isn't here yet, and there is nothing to move to. */
   async stop(): Promise<boolean> {
-    if (!this.progress.isFollowing) return false;
+    if (!this.progress.isStreaming) return false;
     this.isStopping = true;
-    for (const { follower, clock } of this.copies)
-      follower.stop((await clock.ask()) ?? follower.receivedOffset);
+    for (const { replicator, monitor } of this.imports)
+      replicator.stop((await monitor.readOffset()) ?? replicator.receivedOffset);
     return true;
   }
 
   get progress(): LiveProgress {
     const now = this.env.monotonicMs();
-    const lags = this.copies.map(({ follower, clock }) => clock.lag.of(follower.appliedOffset, now));
-    const sum = (figures: readonly number[]): number => figures.reduce((all, one) => all + one, 0);
+    const lags = this.imports.map(({ replicator, monitor }) =>
+      monitor.lag.measure(replicator.appliedOffset, now),
+    );
+    const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
     return {
-      isFollowing: this.copies.every(({ follower }) => follower.isFollowing),
-      keys: sum(this.copies.map(({ follower }) => follower.loader.keys)),
-      bytes: sum(this.copies.map(({ follower }) => follower.receivedBytes)),
+      isStreaming: this.imports.every(({ replicator }) => replicator.isStreaming),
+      keys: sum(this.imports.map(({ replicator }) => replicator.loader.keys)),
+      bytes: sum(this.imports.map(({ replicator }) => replicator.receivedBytes)),
       lagBytes: sum(lags.map(({ bytes }) => bytes)),
       lagSeconds: maxOf(lags.map(({ seconds }) => seconds)),
     };
   }
 
   private get env(): Env {
-    return this.into.host.env;
+    return this.importer.deps.env;
   }
 
   private async tick(): Promise<void> {
     const { env } = this;
-    for (const { follower } of this.copies) follower.tick();
-    await Promise.all(this.copies.map(({ clock }) => clock.look(env.monotonicMs())));
-    this.show(this.progress);
-    if (this.cutsOver && !this.isStopping && this.isQuiet) await this.stop();
-    if (!this.isOver) this.timer = env.after(TICK_MS, () => void this.tick());
+    for (const { replicator } of this.imports) replicator.tick();
+    await Promise.all(this.imports.map(({ monitor }) => monitor.sampleOffset(env.monotonicMs())));
+    this.onProgress(this.progress);
+    if (this.stopsWhenIdle && !this.isStopping && this.isIdle) await this.stop();
+    if (!this.isFinished) this.timer = env.after(TICK_MS, () => void this.tick());
   }
 
-  private get isQuiet(): boolean {
+  private get isIdle(): boolean {
     const now = this.env.monotonicMs();
-    return this.copies.every(({ follower, clock }) => {
-      const { newest } = clock.lag;
-      const hasAll = newest === undefined || follower.appliedOffset >= newest;
-      return follower.isFollowing && hasAll && now - follower.newsAtMs >= QUIET_MS;
+    return this.imports.every(({ replicator, monitor }) => {
+      const { newest } = monitor.lag;
+      const isCaughtUp = newest === undefined || replicator.appliedOffset >= newest;
+      return replicator.isStreaming && isCaughtUp && now - replicator.lastWriteAtMs >= IDLE_MS;
     });
   }
 }
@@ -143,10 +145,13 @@ export class LiveCopy {
 /** Size of the PING that a master sends its replicas every ten seconds, in its stream of changes. */
 const KEEP_ALIVE_BYTES = '*1\r\n$4\r\nPING\r\n'.length;
 
-async function ended({ follower, clock }: Copy): Promise<string> {
-  const { address, receivedOffset } = follower;
-  const newest = await clock.ask();
-  const more = newest === undefined ? 0 : newest - receivedOffset;
-  const since = more > KEEP_ALIVE_BYTES ? `; ${more} bytes that clients wrote there later are not` : '';
-  return `${shown(address)}: everything is copied, up to its offset ${receivedOffset}${since}`;
+async function summarize({ replicator, monitor }: MasterImport): Promise<string> {
+  const { address, receivedOffset } = replicator;
+  const newest = await monitor.readOffset();
+  const remainingBytes = newest === undefined ? 0 : newest - receivedOffset;
+  const note =
+    remainingBytes > KEEP_ALIVE_BYTES
+      ? `; ${remainingBytes} bytes that clients wrote there later are not`
+      : '';
+  return `${formatAddress(address)}: everything is copied, up to its offset ${receivedOffset}${note}`;
 }

@@ -4,31 +4,39 @@
 import {
   isReleasePlaceholder,
   type StreamGroup,
+  type StreamMetadata,
   type StreamProducers,
-  type StreamRest,
 } from '../../rdb/value.js';
 import type { Argv } from '../client/command-encoding.js';
 
-const HALF = 64n;
+const SEQUENCE_BITS = 64n;
 
-export function idText(id: bigint): string {
-  return `${id >> HALF}-${BigInt.asUintN(64, id)}`;
+export function formatStreamId(id: bigint): string {
+  return `${id >> SEQUENCE_BITS}-${BigInt.asUintN(64, id)}`;
 }
 
-export function* streamRestCommands(key: Buffer, { lastId, counters, groups }: StreamRest): Generator<Argv> {
-  const counted =
+export function* streamMetadataCommands(
+  key: Buffer,
+  { lastId, counters, groups }: StreamMetadata,
+): Generator<Argv> {
+  const counterArgs =
     counters === undefined
       ? []
-      : ['ENTRIESADDED', String(counters.entriesAdded), 'MAXDELETEDID', idText(counters.maxDeletedId)];
-  yield ['XSETID', key, idText(lastId), ...counted];
-  for (const group of groups) yield* groupCommands(key, group);
+      : [
+          'ENTRIESADDED',
+          String(counters.entriesAdded),
+          'MAXDELETEDID',
+          formatStreamId(counters.maxDeletedId),
+        ];
+  yield ['XSETID', key, formatStreamId(lastId), ...counterArgs];
+  for (const group of groups) yield* consumerGroupCommands(key, group);
 }
 
-function* groupCommands(key: Buffer, group: StreamGroup): Generator<Argv> {
+function* consumerGroupCommands(key: Buffer, group: StreamGroup): Generator<Argv> {
   const { name, lastId, entriesRead, pending, consumers } = group;
-  const read = entriesRead === undefined ? [] : ['ENTRIESREAD', String(entriesRead)];
-  yield ['XGROUP', 'CREATE', key, name, idText(lastId), ...read];
-  const deliveries = new Map(pending.map((one) => [one.id, one]));
+  const entriesReadArgs = entriesRead === undefined ? [] : ['ENTRIESREAD', String(entriesRead)];
+  yield ['XGROUP', 'CREATE', key, name, formatStreamId(lastId), ...entriesReadArgs];
+  const deliveries = new Map(pending.map((entry) => [entry.id, entry]));
   for (const owner of consumers) {
     const { name: consumer, ids } = owner;
     const holdsReleased = isReleasePlaceholder(owner);
@@ -36,11 +44,22 @@ function* groupCommands(key: Buffer, group: StreamGroup): Generator<Argv> {
     for (const id of ids) {
       const { deliveredMs, deliveries: count } = deliveries.get(id)!;
       if (holdsReleased && deliveredMs === 0) {
-        yield ['XNACK', key, name, 'FAIL', 'IDS', 1, idText(id), 'RETRYCOUNT', String(count), 'FORCE'];
+        yield [
+          'XNACK',
+          key,
+          name,
+          'FAIL',
+          'IDS',
+          1,
+          formatStreamId(id),
+          'RETRYCOUNT',
+          String(count),
+          'FORCE',
+        ];
         continue;
       }
-      const times = ['TIME', deliveredMs, 'RETRYCOUNT', String(count)];
-      yield ['XCLAIM', key, name, consumer, 0, idText(id), ...times, 'JUSTID', 'FORCE'];
+      const deliveryArgs = ['TIME', deliveredMs, 'RETRYCOUNT', String(count)];
+      yield ['XCLAIM', key, name, consumer, 0, formatStreamId(id), ...deliveryArgs, 'JUSTID', 'FORCE'];
     }
   }
 }
@@ -54,5 +73,6 @@ export function* producerCommands(
 ): Generator<Argv> {
   if (seconds !== DEFAULT_PRODUCER_LIMIT || messagesMax !== DEFAULT_PRODUCER_LIMIT)
     yield ['XCFGSET', key, 'IDMP-DURATION', seconds, 'IDMP-MAXSIZE', messagesMax];
-  for (const { producer, name, id } of messages) yield ['XIDMPRECORD', key, producer, name, idText(id)];
+  for (const { producer, name, id } of messages)
+    yield ['XIDMPRECORD', key, producer, name, formatStreamId(id)];
 }

@@ -6,31 +6,36 @@
  * file, which lose when each consumer was last seen. Values of modules go by RESTORE, too, but for large filters, which go in chunks.
  */
 
-import { sealPayload } from '../../rdb/dump-payload.js';
-import { bytesOfElements, chunksOf, comesInChunks, piecesOf } from '../../rdb/filter-chunks.js';
+import { encodeDumpPayload } from '../../rdb/dump-payload.js';
 import {
+  splitIntoChunks,
+  supportsLoadChunk,
+  toFilterChunks,
+  totalStringBytes,
+} from '../../rdb/filter-chunks.js';
+import {
+  FIELD_EXPIRY_MS_MAX,
   type Field,
-  LATEST_FIELD_MS,
   type ModuleElement,
-  type Part,
   type StreamEntry,
-  type StreamRest,
+  type StreamMetadata,
+  type ValuePart,
 } from '../../rdb/value.js';
 import { writeValue } from '../../rdb/write-value.js';
-import { grouped } from '../../util/group-by.js';
+import { groupBy } from '../../util/group-by.js';
 import { pushAll } from '../../util/lists.js';
-import { type Argv, sizeOf, type Word } from '../client/command-encoding.js';
-import { idText, producerCommands, streamRestCommands } from './stream-metadata-commands.js';
+import { type Arg, type Argv, estimateCommandBytes } from '../client/command-encoding.js';
+import { formatStreamId, producerCommands, streamMetadataCommands } from './stream-metadata-commands.js';
 
-const PIECE_BYTES = 262_144;
-const PIECE_ELEMENTS = 512;
-const STRING_PIECE_BYTES = 4 * 1024 * 1024;
+const CHUNK_BYTES = 262_144;
+const CHUNK_ELEMENTS = 512;
+const STRING_CHUNK_BYTES = 4 * 1024 * 1024;
 /** Largest filter that goes by RESTORE. */
 const FILTER_BYTES_MAX = 16 * 1024 * 1024;
 /** Largest stream that goes by RESTORE. */
 const STREAM_BYTES_MAX = 1024 * 1024;
 
-interface ModulePart extends Extract<Part, { kind: 'module' }> {
+interface ModulePart extends Extract<ValuePart, { kind: 'module' }> {
   readonly elements: ModuleElement[];
 }
 
@@ -54,27 +59,27 @@ export class ValueCommands {
     if (this.replaces) yield ['UNLINK', key];
   }
 
-  *add(part: Part): Generator<Argv> {
+  *add(part: ValuePart): Generator<Argv> {
     const { key } = this;
     switch (part.kind) {
       case 'string':
         return yield* this.addString(part.bytes);
       case 'list':
-        return yield* inPieces(['RPUSH', key], part.elements, (element) => [element]);
+        return yield* chunkedCommands(['RPUSH', key], part.elements, (element) => [element]);
       case 'set':
-        return yield* inPieces(['SADD', key], part.elements, (element) => [element]);
+        return yield* chunkedCommands(['SADD', key], part.elements, (element) => [element]);
       case 'zset':
-        return yield* inPieces(['ZADD', key], part.members, ({ member, score }) => [
-          scoreText(score),
+        return yield* chunkedCommands(['ZADD', key], part.members, ({ member, score }) => [
+          formatScore(score),
           member,
         ]);
       case 'hash':
-        yield* inPieces(['HSET', key], part.fields, (field) => [field.key, field.value]);
+        yield* chunkedCommands(['HSET', key], part.fields, (field) => [field.key, field.value]);
         return yield* expireFields(key, part.fields);
       case 'stream':
         yield* this.addEntries(part.entries);
-        if (part.rest !== undefined) yield* this.endStream(part.rest);
-        if (part.rest?.producers !== undefined) yield* producerCommands(key, part.rest.producers);
+        if (part.metadata !== undefined) yield* this.endStream(part.metadata);
+        if (part.metadata?.producers !== undefined) yield* producerCommands(key, part.metadata.producers);
         return;
       case 'module':
         this.moduleValue ??= { ...part, elements: [] };
@@ -91,59 +96,60 @@ export class ValueCommands {
 
   private *addModuleValue(value: ModulePart): Generator<Argv> {
     const { key } = this;
-    if (!comesInChunks(value) || bytesOfElements(value.elements) <= FILTER_BYTES_MAX)
-      return yield ['RESTORE', key, 0, sealPayload(writeValue(value)), 'REPLACE'];
-    const { command, head, contents } = chunksOf(value);
-    yield [command, key, 1, head];
-    for (const [behind, piece] of piecesOf(contents)) yield [command, key, behind, piece];
+    if (!supportsLoadChunk(value) || totalStringBytes(value.elements) <= FILTER_BYTES_MAX)
+      return yield ['RESTORE', key, 0, encodeDumpPayload(writeValue(value)), 'REPLACE'];
+    const { command, header, contents } = toFilterChunks(value);
+    yield [command, key, 1, header];
+    for (const [cursor, chunk] of splitIntoChunks(contents)) yield [command, key, cursor, chunk];
   }
 
   private *addString(bytes: Buffer): Generator<Argv> {
-    if (bytes.length <= STRING_PIECE_BYTES && this.expireAtMs !== undefined) {
+    if (bytes.length <= STRING_CHUNK_BYTES && this.expireAtMs !== undefined) {
       yield ['SET', this.key, bytes, 'PXAT', this.expireAtMs];
       this.expireAtMs = undefined;
       return;
     }
-    yield ['SET', this.key, bytes.subarray(0, STRING_PIECE_BYTES)];
-    for (let at = STRING_PIECE_BYTES; at < bytes.length; at += STRING_PIECE_BYTES)
-      yield ['APPEND', this.key, bytes.subarray(at, at + STRING_PIECE_BYTES)];
+    yield ['SET', this.key, bytes.subarray(0, STRING_CHUNK_BYTES)];
+    for (let at = STRING_CHUNK_BYTES; at < bytes.length; at += STRING_CHUNK_BYTES)
+      yield ['APPEND', this.key, bytes.subarray(at, at + STRING_CHUNK_BYTES)];
   }
 
   private *addEntries(entries: readonly StreamEntry[]): Generator<Argv> {
-    for (const entry of entries) this.entriesBytes += sizeOf(entry.words);
+    for (const entry of entries) this.entriesBytes += estimateCommandBytes(entry.fieldsAndValues);
     if (this.entries !== undefined && this.entriesBytes <= STREAM_BYTES_MAX) {
       pushAll(this.entries, entries);
       return;
     }
     const all = [...(this.entries ?? []), ...entries];
     this.entries = undefined;
-    for (const { id, words } of all) yield ['XADD', this.key, idText(id), ...words];
+    for (const { id, fieldsAndValues } of all)
+      yield ['XADD', this.key, formatStreamId(id), ...fieldsAndValues];
   }
 
-  private *endStream(rest: StreamRest): Generator<Argv> {
+  private *endStream(metadata: StreamMetadata): Generator<Argv> {
     const { key, entries } = this;
-    if (entries === undefined) return yield* streamRestCommands(key, rest);
-    const payload = sealPayload(writeValue({ kind: 'stream', entries, rest }, true));
+    if (entries === undefined) return yield* streamMetadataCommands(key, metadata);
+    const payload = encodeDumpPayload(writeValue({ kind: 'stream', entries, metadata }, true));
     yield ['RESTORE', key, 0, payload, 'REPLACE'];
   }
 }
 
-function* inPieces<Element>(
-  head: Argv,
+function* chunkedCommands<Element>(
+  prefix: Argv,
   elements: readonly Element[],
-  wordsOf: (element: Element) => readonly Word[],
+  toArgs: (element: Element) => readonly Arg[],
 ): Generator<Argv> {
-  let argv: Word[] = [...head];
+  let argv: Arg[] = [...prefix];
   let bytes = 0;
   let count = 0;
   for (const element of elements) {
-    const words = wordsOf(element);
-    pushAll(argv, words);
-    bytes += sizeOf(words);
+    const args = toArgs(element);
+    pushAll(argv, args);
+    bytes += estimateCommandBytes(args);
     count += 1;
-    if (bytes < PIECE_BYTES && count < PIECE_ELEMENTS) continue;
+    if (bytes < CHUNK_BYTES && count < CHUNK_ELEMENTS) continue;
     yield argv;
-    argv = [...head];
+    argv = [...prefix];
     bytes = 0;
     count = 0;
   }
@@ -152,16 +158,16 @@ function* inPieces<Element>(
 
 /** One command for all fields that expire at the same time. */
 function* expireFields(key: Buffer, fields: readonly Field[]): Generator<Argv> {
-  const mortal = fields.filter(({ expireAtMs }) => expireAtMs !== undefined);
-  for (const [timeMs, expiring] of grouped(mortal, ({ expireAtMs }) =>
-    Math.min(expireAtMs!, LATEST_FIELD_MS),
+  const volatile = fields.filter(({ expireAtMs }) => expireAtMs !== undefined);
+  for (const [timeMs, expiring] of groupBy(volatile, ({ expireAtMs }) =>
+    Math.min(expireAtMs!, FIELD_EXPIRY_MS_MAX),
   )) {
     const names = expiring.map((field) => field.key);
     yield ['HPEXPIREAT', key, timeMs, 'FIELDS', names.length, ...names];
   }
 }
 
-function scoreText(score: number): string {
+function formatScore(score: number): string {
   if (Number.isFinite(score)) return String(score);
   return score > 0 ? 'inf' : '-inf';
 }

@@ -2,67 +2,71 @@
  * Makes expiries absolute. Servers before Redis 7 send their replicas expiries as clients wrote them: "in an hour". A command that waited in the
  * source's buffer while the copy was loading would expire its key later by that time. So the hour counts from when the source ran the command.
  */
-import { type Argv, findOption, type Word } from '../client/command-encoding.js';
-import { nameOf } from '../target/key-finder.js';
+import { type Arg, type Argv, findOption } from '../client/command-encoding.js';
+import { commandName } from '../target/key-finder.js';
 
-interface Unit {
+interface TimeFormat {
   readonly scale: 1 | 1000;
   readonly isRelative: boolean;
 }
 
-const SECONDS: Unit = { scale: 1000, isRelative: true };
-const MILLISECONDS: Unit = { scale: 1, isRelative: true };
-const SECONDS_AT: Unit = { scale: 1000, isRelative: false };
+const SECONDS: TimeFormat = { scale: 1000, isRelative: true };
+const MILLISECONDS: TimeFormat = { scale: 1, isRelative: true };
+const UNIX_SECONDS: TimeFormat = { scale: 1000, isRelative: false };
 
 /** Commands with a time behind the key, and the command with an absolute time that replaces each. */
-const BEHIND_KEY: Readonly<Record<string, readonly [name: string, unit: Unit]>> = {
+const EXPIRE_COMMANDS: Readonly<Record<string, readonly [name: string, format: TimeFormat]>> = {
   expire: ['PEXPIREAT', SECONDS],
   pexpire: ['PEXPIREAT', MILLISECONDS],
-  expireat: ['PEXPIREAT', SECONDS_AT],
+  expireat: ['PEXPIREAT', UNIX_SECONDS],
   hexpire: ['HPEXPIREAT', SECONDS],
   hpexpire: ['HPEXPIREAT', MILLISECONDS],
-  hexpireat: ['HPEXPIREAT', SECONDS_AT],
+  hexpireat: ['HPEXPIREAT', UNIX_SECONDS],
 };
-const OPTIONS: Readonly<Record<string, Unit>> = { ex: SECONDS, px: MILLISECONDS, exat: SECONDS_AT };
+const EXPIRY_OPTIONS: Readonly<Record<string, TimeFormat>> = {
+  ex: SECONDS,
+  px: MILLISECONDS,
+  exat: UNIX_SECONDS,
+};
 
-/** The command with an absolute time in milliseconds. `doneAtMs`: the latest time at which the source can have run it. */
-export function withAbsoluteExpiry(argv: Argv, doneAtMs: () => number): Argv {
-  const name = nameOf(argv);
-  const behindKey = BEHIND_KEY[name];
-  if (behindKey !== undefined) {
-    const [absolute, unit] = behindKey;
-    return [absolute, argv[1]!, momentOf(argv[2]!, unit, doneAtMs), ...argv.slice(3)];
+/** The command with an absolute time in milliseconds. `executedAtMs`: the latest time at which the source can have run it. */
+export function withAbsoluteExpiry(argv: Argv, executedAtMs: () => number): Argv {
+  const name = commandName(argv);
+  const replacement = EXPIRE_COMMANDS[name];
+  if (replacement !== undefined) {
+    const [absolute, format] = replacement;
+    return [absolute, argv[1]!, toUnixMs(argv[2]!, format, executedAtMs), ...argv.slice(3)];
   }
   switch (name) {
     case 'setex':
-      return ['SET', argv[1]!, argv[3]!, 'PXAT', momentOf(argv[2]!, SECONDS, doneAtMs)];
+      return ['SET', argv[1]!, argv[3]!, 'PXAT', toUnixMs(argv[2]!, SECONDS, executedAtMs)];
     case 'psetex':
-      return ['SET', argv[1]!, argv[3]!, 'PXAT', momentOf(argv[2]!, MILLISECONDS, doneAtMs)];
+      return ['SET', argv[1]!, argv[3]!, 'PXAT', toUnixMs(argv[2]!, MILLISECONDS, executedAtMs)];
     case 'set':
-      return withOption(argv, 3, doneAtMs);
+      return rewriteExpiryOption(argv, 3, executedAtMs);
     case 'getex':
-      return withOption(argv, 2, doneAtMs);
+      return rewriteExpiryOption(argv, 2, executedAtMs);
     case 'restore':
     case 'restore-asking':
-      return restored(argv, doneAtMs);
+      return rewriteRestore(argv, executedAtMs);
     default:
       return argv;
   }
 }
 
-function momentOf(written: Word, { scale, isRelative }: Unit, doneAtMs: () => number): number {
-  return Number(String(written)) * scale + (isRelative ? doneAtMs() : 0);
+function toUnixMs(time: Arg, { scale, isRelative }: TimeFormat, executedAtMs: () => number): number {
+  return Number(String(time)) * scale + (isRelative ? executedAtMs() : 0);
 }
 
-function withOption(argv: Argv, from: number, doneAtMs: () => number): Argv {
-  const at = findOption(argv, from, Object.keys(OPTIONS));
+function rewriteExpiryOption(argv: Argv, from: number, executedAtMs: () => number): Argv {
+  const at = findOption(argv, from, Object.keys(EXPIRY_OPTIONS));
   if (at < 0) return argv;
-  const unit = OPTIONS[String(argv[at]).toLowerCase()]!;
-  return argv.with(at, 'PXAT').with(at + 1, momentOf(argv[at + 1]!, unit, doneAtMs));
+  const format = EXPIRY_OPTIONS[String(argv[at]).toLowerCase()]!;
+  return argv.with(at, 'PXAT').with(at + 1, toUnixMs(argv[at + 1]!, format, executedAtMs));
 }
 
-function restored(argv: Argv, doneAtMs: () => number): Argv {
-  const isAbsolute = argv.slice(4).some((word) => String(word).toLowerCase() === 'absttl');
+function rewriteRestore(argv: Argv, executedAtMs: () => number): Argv {
+  const isAbsolute = argv.slice(4).some((arg) => String(arg).toLowerCase() === 'absttl');
   if (isAbsolute || Number(String(argv[2])) === 0) return argv;
-  return [...argv.with(2, momentOf(argv[2]!, MILLISECONDS, doneAtMs)), 'ABSTTL'];
+  return [...argv.with(2, toUnixMs(argv[2]!, MILLISECONDS, executedAtMs)), 'ABSTTL'];
 }

@@ -1,22 +1,22 @@
 /** Reads a master's offset by INFO. Where that isn't allowed, the copy works without it. */
 
-import { SteadyClient } from '../client/reconnecting-client.js';
-import { textOf } from '../client/reply-accessors.js';
+import { ReconnectingClient } from '../client/reconnecting-client.js';
+import { replyText } from '../client/reply-accessors.js';
 import type { Master } from './cluster-masters.js';
-import { Lag } from './replication-lag.js';
+import { ReplicationLag } from './replication-lag.js';
 
-export class MasterClock {
-  readonly lag = new Lag();
-  private client: SteadyClient | undefined;
+export class MasterMonitor {
+  readonly lag = new ReplicationLag();
+  private client: ReconnectingClient | undefined;
 
   constructor(private readonly address: Master['address']) {}
 
-  async look(nowMs: number): Promise<void> {
-    const offset = await this.ask();
-    if (offset !== undefined) this.lag.look(offset, nowMs);
+  async sampleOffset(nowMs: number): Promise<void> {
+    const offset = await this.readOffset();
+    if (offset !== undefined) this.lag.addSample(offset, nowMs);
   }
 
-  async ask(): Promise<number | undefined> {
+  async readOffset(): Promise<number | undefined> {
     const offset = /^master_repl_offset:(\d+)/m.exec(await this.info('replication'))?.[1];
     return offset === undefined ? undefined : Number(offset);
   }
@@ -29,9 +29,9 @@ export class MasterClock {
 
   private async info(section: string): Promise<string> {
     try {
-      this.client ??= await SteadyClient.open({ ...this.address, database: undefined });
-      const [info] = await this.client.askAll([['INFO', section]]);
-      return textOf(info) ?? '';
+      this.client ??= await ReconnectingClient.open({ ...this.address, database: undefined });
+      const [info] = await this.client.sendAll([['INFO', section]]);
+      return replyText(info) ?? '';
     } catch {
       return '';
     }

@@ -2,11 +2,11 @@
  * Translates the commands that Redis and Valkey accept only from their primary into commands that a client may send. Pure.
  */
 import type { Argv } from '../client/command-encoding.js';
-import { nameOf } from '../target/key-finder.js';
+import { commandName } from '../target/key-finder.js';
 
 /** Returns the commands that have the same effect; none if the command changed nothing on the source. */
 export function toClientCommands(argv: Argv): readonly Argv[] {
-  switch (nameOf(argv)) {
+  switch (commandName(argv)) {
     case 'xadd':
       return translateXadd(argv);
     case 'xtrim':
@@ -18,7 +18,7 @@ export function toClientCommands(argv: Argv): readonly Argv[] {
   }
 }
 
-function wordAt(argv: Argv, at: number): string {
+function lowercaseArg(argv: Argv, at: number): string {
   return String(argv[at]).toLowerCase();
 }
 
@@ -45,15 +45,15 @@ function parseStreamOptions(argv: Argv): StreamOptions {
     return argv.slice(at - count, at);
   };
   for (;;) {
-    const word = wordAt(argv, at);
-    if (word === 'maxlen' || word === 'minid') {
-      isApproximate = wordAt(argv, at + 1) === '~';
-      trim = trim.concat(take(isApproximate || wordAt(argv, at + 1) === '=' ? 3 : 2));
-    } else if (word === 'delref' || word === 'acked') trim = trim.concat(take(1));
-    else if (word === 'limit') limit = take(2);
-    else if (word === 'idmp' || word === 'idmpauto') idempotence = take(word === 'idmp' ? 3 : 2);
-    else if (word === 'nomkstream' || word === 'keepref') {
-      needsStream ||= word === 'nomkstream';
+    const option = lowercaseArg(argv, at);
+    if (option === 'maxlen' || option === 'minid') {
+      isApproximate = lowercaseArg(argv, at + 1) === '~';
+      trim = trim.concat(take(isApproximate || lowercaseArg(argv, at + 1) === '=' ? 3 : 2));
+    } else if (option === 'delref' || option === 'acked') trim = trim.concat(take(1));
+    else if (option === 'limit') limit = take(2);
+    else if (option === 'idmp' || option === 'idmpauto') idempotence = take(option === 'idmp' ? 3 : 2);
+    else if (option === 'nomkstream' || option === 'keepref') {
+      needsStream ||= option === 'nomkstream';
       at++;
     } else return { trim: isApproximate ? [...trim, ...limit] : trim, idempotence, needsStream, end: at };
   }
@@ -75,7 +75,7 @@ function translateXadd(argv: Argv): readonly Argv[] {
   if (name === undefined) return [add(trim)];
   // The entry must exist when it is recorded, so trimming comes last.
   const commands: Argv[] = [add([]), ['XIDMPRECORD', key, producer!, name, id]];
-  const trims = trim.some((_, at) => ['maxlen', 'minid'].includes(wordAt(trim, at)));
+  const trims = trim.some((_, at) => ['maxlen', 'minid'].includes(lowercaseArg(trim, at)));
   return trims ? [...commands, ['XTRIM', key, ...trim]] : commands;
 }
 
@@ -86,15 +86,15 @@ const VALKEY_BLOOM_OPTIONS: ReadonlySet<string> = new Set(['tightening', 'seed',
 function translateBloomInsert(argv: Argv): Argv {
   const options = new Map<string, Argv>();
   let at = 2;
-  while (at < argv.length && wordAt(argv, at) !== 'items') {
-    const word = wordAt(argv, at);
-    const length = word === 'nocreate' || word === 'nonscaling' ? 1 : 2;
-    if (!VALKEY_BLOOM_OPTIONS.has(word)) options.set(word, argv.slice(at, at + length));
+  while (at < argv.length && lowercaseArg(argv, at) !== 'items') {
+    const option = lowercaseArg(argv, at);
+    const length = option === 'nocreate' || option === 'nonscaling' ? 1 : 2;
+    if (!VALKEY_BLOOM_OPTIONS.has(option)) options.set(option, argv.slice(at, at + length));
     at += length;
   }
   const [error, capacity] = [options.get('error')?.[1], options.get('capacity')?.[1]];
   if (at < argv.length || error === undefined || capacity === undefined)
     return ['BF.INSERT', argv[1]!, ...[...options.values()].flat(), ...argv.slice(at)];
-  const growth = options.get('nonscaling') ?? options.get('expansion') ?? [];
-  return ['BF.RESERVE', argv[1]!, error, capacity, ...growth];
+  const expansion = options.get('nonscaling') ?? options.get('expansion') ?? [];
+  return ['BF.RESERVE', argv[1]!, error, capacity, ...expansion];
 }

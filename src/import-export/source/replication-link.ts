@@ -3,18 +3,18 @@
  */
 import type { Socket } from 'node:net';
 import { type Argv, encodeCommands } from '../client/command-encoding.js';
-import { type ServerAddress, shown, withCurrentCredentials } from '../client/server-address.js';
-import { LinkBroken, openSocket, reasonOf } from '../client/socket.js';
-import { type ReplicaItem, ReplicaStream } from './replication-parser.js';
+import { formatAddress, type ServerAddress, withCurrentCredentials } from '../client/server-address.js';
+import { describeSocketError, LinkBroken, openSocket } from '../client/socket.js';
+import { type ReplicationItem, ReplicationParser } from './replication-parser.js';
 
 /** A replica's position in a master's history. */
-export interface Position {
-  readonly historyId: string;
+export interface ReplicationPosition {
+  readonly replicationId: string;
   readonly offset: number;
 }
 
 /** A master pings every ten seconds as it comes, and sends empty lines while it prepares its data. */
-const SILENCE_MS_MAX = 60_000;
+const IDLE_TIMEOUT_MS = 60_000;
 /** Says that nothing can replicate from this copy, so that no Sentinel makes it a master. */
 const NO_PORT = 0;
 /**
@@ -22,19 +22,19 @@ const NO_PORT = 0;
  * of 7.2, and aborts the transfer at the first hash field that expires.
  */
 const VALKEY_VERSION = '9.1.0';
-const PASSING = /^-(?:LOADING|NOMASTERLINK|MASTERDOWN|BUSY|TRYAGAIN)/;
+const TRANSIENT_ERROR = /^-(?:LOADING|NOMASTERLINK|MASTERDOWN|BUSY|TRYAGAIN)/;
 
-export class Source {
-  private readonly stream = new ReplicaStream();
-  private readonly items: AsyncGenerator<ReplicaItem, void>;
+export class ReplicationLink {
+  private readonly parser = new ReplicationParser();
+  private readonly items: AsyncGenerator<ReplicationItem, void>;
   receivedBytes = 0;
-  private brokenBy: string | undefined;
+  private closeReason: string | undefined;
 
-  static async open(server: ServerAddress): Promise<Source> {
+  static async open(server: ServerAddress): Promise<ReplicationLink> {
     const address = withCurrentCredentials(server);
-    const source = new Source(await openSocket(address), shown(address));
+    const source = new ReplicationLink(await openSocket(address), formatAddress(address));
     try {
-      await source.introduce(address);
+      await source.handshake(address);
       return source;
     } catch (error) {
       source.close();
@@ -46,33 +46,43 @@ export class Source {
     private readonly socket: Socket,
     private readonly name: string,
   ) {
-    socket.setTimeout(SILENCE_MS_MAX, () => this.breakOff(`no word for ${SILENCE_MS_MAX / 1000} s`));
-    socket.on('error', (error) => this.breakOff(reasonOf(error)));
+    socket.setTimeout(IDLE_TIMEOUT_MS, () => this.abort(`no word for ${IDLE_TIMEOUT_MS / 1000} s`));
+    socket.on('error', (error) => this.abort(describeSocketError(error)));
     this.items = this.read();
   }
 
   /** Asks for the changes after `known`, if the master still has them. Answers where they begin, and whether all data comes first. */
-  async follow(known: Position | undefined): Promise<Position & { readonly isWhole: boolean }> {
-    const from = known === undefined ? ['?', -1] : [known.historyId, known.offset + 1];
-    const answer = await this.call('PSYNC', ...from);
-    const [word, historyId, offset] = answer.split(' ');
-    if (word === '+FULLRESYNC' && historyId !== undefined && /^\d+$/.test(offset ?? '')) {
-      this.stream.expectData(Number(offset));
-      return { historyId, offset: Number(offset), isWhole: true };
+  async requestSync(
+    lastPosition: ReplicationPosition | undefined,
+  ): Promise<ReplicationPosition & { readonly isFullSync: boolean }> {
+    const from =
+      lastPosition === undefined ? ['?', -1] : [lastPosition.replicationId, lastPosition.offset + 1];
+    const reply = await this.call('PSYNC', ...from);
+    const [status, replicationId, offset] = reply.split(' ');
+    if (status === '+FULLRESYNC' && replicationId !== undefined && /^\d+$/.test(offset ?? '')) {
+      this.parser.expectRdb(Number(offset));
+      return { replicationId, offset: Number(offset), isFullSync: true };
     }
-    if (word === '+CONTINUE' && known !== undefined) {
-      this.stream.expectCommands(known.offset);
-      return { historyId: historyId ?? known.historyId, offset: known.offset, isWhole: false };
+    if (status === '+CONTINUE' && lastPosition !== undefined) {
+      this.parser.expectCommands(lastPosition.offset);
+      return {
+        replicationId: replicationId ?? lastPosition.replicationId,
+        offset: lastPosition.offset,
+        isFullSync: false,
+      };
     }
-    throw this.refusal('to be copied', answer);
+    throw this.rejectionError('to be copied', reply);
   }
 
   /** The next item that the master sends. Throws LinkBroken at the end. */
-  async next(): Promise<ReplicaItem> {
+  async next(): Promise<ReplicationItem> {
     const { value, done } = await this.items.next();
     if (done === true || value === undefined)
-      throw new LinkBroken(`the link to ${this.name} broke: ${this.brokenBy ?? 'it closed the connection'}`);
-    if (value.kind === 'line' && value.text.startsWith('-')) throw this.refusal('to go on', value.text);
+      throw new LinkBroken(
+        `the link to ${this.name} broke: ${this.closeReason ?? 'it closed the connection'}`,
+      );
+    if (value.kind === 'line' && value.text.startsWith('-'))
+      throw this.rejectionError('to go on', value.text);
     return value;
   }
 
@@ -81,7 +91,7 @@ export class Source {
   }
 
   /** Keeps the link alive while the master's data is still being loaded. */
-  sayAlive(): void {
+  sendKeepalive(): void {
     if (this.socket.writable) this.socket.write('\n');
   }
 
@@ -89,13 +99,13 @@ export class Source {
     this.socket.destroy();
   }
 
-  private async introduce({ user, password }: ServerAddress): Promise<void> {
+  private async handshake({ user, password }: ServerAddress): Promise<void> {
     if (password !== undefined) {
-      const answer = await this.call('AUTH', ...(user === undefined ? [] : [user]), password);
-      if (answer.startsWith('-')) throw this.refusal('the password', answer);
+      const reply = await this.call('AUTH', ...(user === undefined ? [] : [user]), password);
+      if (reply.startsWith('-')) throw this.rejectionError('the password', reply);
     }
     const pong = await this.call('PING');
-    if (/^-(?:NOAUTH|DENIED)/.test(pong)) throw this.refusal('to talk', pong);
+    if (/^-(?:NOAUTH|DENIED)/.test(pong)) throw this.rejectionError('to talk', pong);
     // Servers that don't know an option answer an error, and work all the same.
     await this.call('REPLCONF', 'listening-port', NO_PORT);
     await this.call('REPLCONF', 'capa', 'eof', 'capa', 'psync2');
@@ -106,31 +116,31 @@ export class Source {
     this.send(argv);
     const { value } = await this.items.next();
     if (value?.kind === 'line') return value.text;
-    throw new LinkBroken(`the link to ${this.name} broke: ${this.brokenBy ?? 'it closed the connection'}`);
+    throw new LinkBroken(`the link to ${this.name} broke: ${this.closeReason ?? 'it closed the connection'}`);
   }
 
-  private refusal(what: string, answer: string): Error {
-    const why = `${this.name} refuses ${what}: ${answer.replace(/^-/, '')}`;
-    return PASSING.test(answer) ? new LinkBroken(why) : new Error(why);
+  private rejectionError(request: string, reply: string): Error {
+    const reason = `${this.name} refuses ${request}: ${reply.replace(/^-/, '')}`;
+    return TRANSIENT_ERROR.test(reply) ? new LinkBroken(reason) : new Error(reason);
   }
 
   private send(argv: Argv): void {
     if (!this.socket.writable) return;
-    for (const piece of encodeCommands([argv])) this.socket.write(piece);
+    for (const chunk of encodeCommands([argv])) this.socket.write(chunk);
   }
 
-  private breakOff(why: string): void {
-    this.brokenBy ??= why;
+  private abort(reason: string): void {
+    this.closeReason ??= reason;
     this.socket.destroy();
   }
 
-  private async *read(): AsyncGenerator<ReplicaItem, void> {
-    const { socket, stream } = this;
+  private async *read(): AsyncGenerator<ReplicationItem, void> {
+    const { socket, parser } = this;
     try {
       for await (const chunk of socket) {
         this.receivedBytes += (chunk as Buffer).length;
-        stream.feed(chunk as Buffer);
-        for (let item = stream.next(); item !== undefined; item = stream.next()) yield item;
+        parser.feed(chunk as Buffer);
+        for (let item = parser.next(); item !== undefined; item = parser.next()) yield item;
       }
     } catch (error) {
       // A socket that is destroyed ends its reader in this way.

@@ -9,15 +9,15 @@ import { type RdbItem, RdbReader } from '../../rdb/file-reader.js';
 import { MalformedValue } from '../../rdb/input.js';
 import { RequestParser } from '../../resp/parser.js';
 
-export type ReplicaItem =
+export type ReplicationItem =
   | { readonly kind: 'line'; readonly text: string }
   | { readonly kind: 'data'; readonly item: RdbItem }
   /** `offset` is the master's offset at the command's end. */
   | { readonly kind: 'command'; readonly argv: readonly Buffer[]; readonly offset: number };
 
-const LINE_END = 10;
+const NEWLINE = 10;
 const LINE_BYTES_MAX = 65_536;
-const MARK_LENGTH = 40;
+const EOF_MARKER_LENGTH = 40;
 /** Redis' own limits for clients: what the master accepted is not refused here. */
 const LIMITS = {
   inlineBytesMax: 65_536,
@@ -30,25 +30,25 @@ const LIMITS = {
 
 type Stage = 'lines' | 'header' | 'data' | 'mark' | 'commands';
 
-export class ReplicaStream {
+export class ReplicationParser {
   private stage: Stage = 'lines';
   private buffered = Buffer.alloc(0);
   private reader = new RdbReader();
-  private commands = new RequestParser(LIMITS);
-  private mark = '';
+  private commandParser = new RequestParser(LIMITS);
+  private eofMarker = '';
   /** Bytes that are left of an RDB whose length is known. */
-  private left = Number.POSITIVE_INFINITY;
+  private rdbBytesLeft = Number.POSITIVE_INFINITY;
   /** The master's offset at the end of what was fed. */
   private fedOffset = 0;
 
   feed(chunk: Buffer): void {
     if (this.stage === 'commands') this.feedCommands(chunk);
-    else if (this.stage === 'data') this.feedData(chunk);
+    else if (this.stage === 'data') this.feedRdb(chunk);
     else this.buffered = Buffer.concat([this.buffered, chunk]);
   }
 
   /** The master's whole data follows; `offset` is where the commands after it begin. */
-  expectData(offset: number): void {
+  expectRdb(offset: number): void {
     this.stage = 'header';
     this.fedOffset = offset;
   }
@@ -59,7 +59,7 @@ export class ReplicaStream {
     this.beginCommands();
   }
 
-  next(): ReplicaItem | undefined {
+  next(): ReplicationItem | undefined {
     for (;;) {
       switch (this.stage) {
         case 'lines': {
@@ -70,20 +70,20 @@ export class ReplicaStream {
           const text = this.takeLine();
           if (text === undefined) return undefined;
           if (text.startsWith('-')) return { kind: 'line', text };
-          this.beginData(text);
+          this.beginRdb(text);
           break;
         }
         case 'data': {
           const item = this.reader.next();
           if (item === undefined) {
-            if (this.left === 0) throw new MalformedValue('it ends too early');
+            if (this.rdbBytesLeft === 0) throw new MalformedValue('it ends too early');
             return undefined;
           }
-          if (item.kind === 'end') this.endData();
+          if (item.kind === 'end') this.endRdb();
           return { kind: 'data', item };
         }
         case 'mark':
-          if (!this.takeMark()) return undefined;
+          if (!this.takeEofMarker()) return undefined;
           break;
         case 'commands':
           return this.nextCommand();
@@ -94,7 +94,7 @@ export class ReplicaStream {
   /** Takes one line. Empty lines are skipped: they only show that the master is alive. */
   private takeLine(): string | undefined {
     for (;;) {
-      const end = this.buffered.indexOf(LINE_END);
+      const end = this.buffered.indexOf(NEWLINE);
       if (end < 0 && this.buffered.length > LINE_BYTES_MAX) throw new MalformedValue('a line without an end');
       if (end < 0) return undefined;
       const text = this.buffered.toString('utf8', 0, end).trimEnd();
@@ -103,37 +103,38 @@ export class ReplicaStream {
     }
   }
 
-  private beginData(header: string): void {
-    const [, mark, length] = /^\$(?:EOF:(.{40})|(\d+))$/.exec(header) ?? [];
-    if (mark === undefined && length === undefined) throw new MalformedValue('no data follows');
-    this.mark = mark ?? '';
-    this.left = length === undefined ? Number.POSITIVE_INFINITY : Number(length);
+  private beginRdb(header: string): void {
+    const [, eofMarker, length] = /^\$(?:EOF:(.{40})|(\d+))$/.exec(header) ?? [];
+    if (eofMarker === undefined && length === undefined) throw new MalformedValue('no data follows');
+    this.eofMarker = eofMarker ?? '';
+    this.rdbBytesLeft = length === undefined ? Number.POSITIVE_INFINITY : Number(length);
     this.reader = new RdbReader();
     this.stage = 'data';
-    const first = this.buffered;
+    const pending = this.buffered;
     this.buffered = Buffer.alloc(0);
-    this.feedData(first);
+    this.feedRdb(pending);
   }
 
-  private feedData(chunk: Buffer): void {
-    const own = chunk.subarray(0, this.left);
-    this.left -= own.length;
-    this.reader.feed(own);
-    if (own.length < chunk.length) this.buffered = Buffer.concat([this.buffered, chunk.subarray(own.length)]);
+  private feedRdb(chunk: Buffer): void {
+    const rdbBytes = chunk.subarray(0, this.rdbBytesLeft);
+    this.rdbBytesLeft -= rdbBytes.length;
+    this.reader.feed(rdbBytes);
+    if (rdbBytes.length < chunk.length)
+      this.buffered = Buffer.concat([this.buffered, chunk.subarray(rdbBytes.length)]);
   }
 
-  private endData(): void {
-    const rest = this.reader.rest();
-    if (this.mark === '' && (this.left > 0 || rest.length > 0))
+  private endRdb(): void {
+    const unparsed = this.reader.unreadBytes();
+    if (this.eofMarker === '' && (this.rdbBytesLeft > 0 || unparsed.length > 0))
       throw new MalformedValue('it ends before its announced length');
-    this.buffered = Buffer.concat([rest, this.buffered]);
+    this.buffered = Buffer.concat([unparsed, this.buffered]);
     this.stage = 'mark';
   }
 
-  private takeMark(): boolean {
-    const length = this.mark === '' ? 0 : MARK_LENGTH;
+  private takeEofMarker(): boolean {
+    const length = this.eofMarker === '' ? 0 : EOF_MARKER_LENGTH;
     if (this.buffered.length < length) return false;
-    if (this.buffered.toString('latin1', 0, length) !== this.mark)
+    if (this.buffered.toString('latin1', 0, length) !== this.eofMarker)
       throw new MalformedValue('its end is not marked');
     this.buffered = this.buffered.subarray(length);
     this.beginCommands();
@@ -142,20 +143,20 @@ export class ReplicaStream {
 
   private beginCommands(): void {
     this.stage = 'commands';
-    this.commands = new RequestParser(LIMITS);
-    const first = this.buffered;
+    this.commandParser = new RequestParser(LIMITS);
+    const pending = this.buffered;
     this.buffered = Buffer.alloc(0);
-    this.feedCommands(first);
+    this.feedCommands(pending);
   }
 
   private feedCommands(chunk: Buffer): void {
     this.fedOffset += chunk.length;
-    this.commands.feed(chunk);
+    this.commandParser.feed(chunk);
   }
 
-  private nextCommand(): ReplicaItem | undefined {
-    const argv = this.commands.next();
+  private nextCommand(): ReplicationItem | undefined {
+    const argv = this.commandParser.next();
     if (argv === undefined) return undefined;
-    return { kind: 'command', argv, offset: this.fedOffset - this.commands.bufferedBytes };
+    return { kind: 'command', argv, offset: this.fedOffset - this.commandParser.bufferedBytes };
   }
 }

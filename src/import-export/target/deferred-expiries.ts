@@ -7,136 +7,155 @@
  * as held, and which is taken off at the end.
  */
 
-import { openPayload, sealPayload } from '../../rdb/dump-payload.js';
-import { fieldsThatExpire } from '../../rdb/read-value.js';
-import { LATEST_FIELD_MS, LATEST_MS } from '../../rdb/value.js';
+import { decodeDumpPayload, encodeDumpPayload } from '../../rdb/dump-payload.js';
+import { readExpiringHashFields } from '../../rdb/read-value.js';
+import { FIELD_EXPIRY_MS_MAX, KEY_EXPIRY_MS_MAX } from '../../rdb/value.js';
 import { writeValue } from '../../rdb/write-value.js';
 import type { Env } from '../../runtime/env.js';
-import { type Argv, bytesOf, findOption, type Word } from '../client/command-encoding.js';
-import { type Asker, ask } from '../client/command-runner.js';
-import { numberOf, textOf } from '../client/reply-accessors.js';
-import { scan } from '../client/scan-keys.js';
-import { nameOf } from './key-finder.js';
+import { type Arg, type Argv, argToBuffer, findOption } from '../client/command-encoding.js';
+import { type CommandRunner, sendWithRetries } from '../client/command-runner.js';
+import { replyNumber, replyText } from '../client/reply-accessors.js';
+import { scanKeys } from '../client/scan-keys.js';
+import { commandName } from './key-finder.js';
 
 /** 36,000 years: longer than any real expiry, and within what a time may be. */
-const HELD_MS = 2 ** 50;
+const KEY_OFFSET_MS = 2 ** 50;
 /**
- * A field's expiry may not exceed `LATEST_FIELD_MS`, so fields are held in a narrower range: times up to the year 2248 are shifted to the
+ * A field's expiry may not exceed `FIELD_EXPIRY_MS_MAX`, so fields are held in a narrower range: times up to the year 2248 are shifted to the
  * years 3363 to 3642. Later times need no holding.
  */
-const FIELDS_HELD_MS = 5 * 2 ** 43;
-const FIELDS_SPAN_MS = 2 ** 43;
+const FIELD_OFFSET_MS = 5 * 2 ** 43;
+const FIELD_RANGE_MS = 2 ** 43;
 
 /** In one script, so that no client's own expiry is changed: clients may use the table already. */
-const RELEASE = `local at = redis.call('PEXPIRETIME', KEYS[1])
+const RESTORE_KEY_EXPIRY_SCRIPT = `local at = redis.call('PEXPIRETIME', KEYS[1])
 if at >= tonumber(ARGV[1]) then redis.call('PEXPIREAT', KEYS[1], string.format('%.0f', at - ARGV[1])) end`;
 
 /** The same for some of a hash's fields. Answers the cursor to go on from. */
-const RELEASE_FIELDS = `local page = redis.call('HSCAN', KEYS[1], ARGV[2], 'COUNT', 200)
+const RESTORE_FIELD_EXPIRIES_SCRIPT = `local page = redis.call('HSCAN', KEYS[1], ARGV[2], 'COUNT', 200)
 for at = 1, #page[2], 2 do
   local field = page[2][at]
   local time = redis.call('HPEXPIRETIME', KEYS[1], 'FIELDS', 1, field)[1]
-  if time >= tonumber(ARGV[1]) and time < ARGV[1] + ${FIELDS_SPAN_MS} then
+  if time >= tonumber(ARGV[1]) and time < ARGV[1] + ${FIELD_RANGE_MS} then
     redis.call('HPEXPIREAT', KEYS[1], string.format('%.0f', time - ARGV[1]), 'FIELDS', 1, field)
   end
 end
 return page[1]`;
 
-export interface Held {
+export interface DeferredCommand {
   readonly argv: Argv;
   /** The time is of fields of a hash, and not of the key. */
   readonly ofFields: boolean;
 }
 
 /** The command with its absolute time held. Times that count from now are left alone: they can only expire later than at the source. */
-export function withHeldExpiry(argv: Argv): Held {
-  const name = nameOf(argv);
+export function withDeferredExpiry(argv: Argv): DeferredCommand {
+  const name = commandName(argv);
   const ofFields = name === 'hpexpireat' || name === 'hgetex' || name === 'hsetex';
-  if (name === 'restore' || name === 'restore-asking') return restored(argv);
-  const at = placeOfTime(name, argv);
+  if (name === 'restore' || name === 'restore-asking') return deferRestoreExpiries(argv);
+  const at = findExpiryArg(name, argv);
   return at === undefined
     ? { argv, ofFields: false }
-    : { argv: argv.with(at, (ofFields ? heldFieldTime : heldWord)(argv[at]!)), ofFields };
+    : { argv: argv.with(at, (ofFields ? deferFieldExpiry : deferKeyExpiry)(argv[at]!)), ofFields };
 }
 
-function heldWord(time: Word): number {
-  return Math.min(Number(String(time)), LATEST_MS) + HELD_MS;
+function deferKeyExpiry(time: Arg): number {
+  return Math.min(Number(String(time)), KEY_EXPIRY_MS_MAX) + KEY_OFFSET_MS;
 }
 
-function heldFieldTime(time: Word): number {
+function deferFieldExpiry(time: Arg): number {
   const atMs = Number(String(time));
-  if (atMs < FIELDS_SPAN_MS) return atMs + FIELDS_HELD_MS;
+  if (atMs < FIELD_RANGE_MS) return atMs + FIELD_OFFSET_MS;
   // A time within the range of held times would be mistaken for one, so it moves to the end of that range.
-  if (atMs >= FIELDS_HELD_MS)
-    return Math.min(Math.max(atMs, FIELDS_HELD_MS + FIELDS_SPAN_MS), LATEST_FIELD_MS);
+  if (atMs >= FIELD_OFFSET_MS)
+    return Math.min(Math.max(atMs, FIELD_OFFSET_MS + FIELD_RANGE_MS), FIELD_EXPIRY_MS_MAX);
   return atMs;
 }
 
 /** Where a command's options begin. */
-const OPTIONS_FROM: Readonly<Record<string, number>> = { set: 3, getex: 2, hgetex: 2, hsetex: 2, increx: 2 };
+const FIRST_OPTION_INDEX: Readonly<Record<string, number>> = {
+  set: 3,
+  getex: 2,
+  hgetex: 2,
+  hsetex: 2,
+  increx: 2,
+};
 
-function placeOfTime(name: string, argv: Argv): number | undefined {
+function findExpiryArg(name: string, argv: Argv): number | undefined {
   if (name === 'pexpireat' || name === 'hpexpireat') return 2;
-  if (name === 'msetex') return placeAfterPxat(argv, 2 + 2 * Number(String(argv[1])));
-  const from = OPTIONS_FROM[name];
-  return from === undefined ? undefined : placeAfterPxat(argv, from);
+  if (name === 'msetex') return findPxatArg(argv, 2 + 2 * Number(String(argv[1])));
+  const from = FIRST_OPTION_INDEX[name];
+  return from === undefined ? undefined : findPxatArg(argv, from);
 }
 
 /** The position of the argument of PXAT. */
-function placeAfterPxat(argv: Argv, from: number): number | undefined {
-  const at = findOption(argv, from, ['pxat'], nameOf(argv) === 'hsetex' ? 2 : 1);
+function findPxatArg(argv: Argv, from: number): number | undefined {
+  const at = findOption(argv, from, ['pxat'], commandName(argv) === 'hsetex' ? 2 : 1);
   return at < 0 ? undefined : at + 1;
 }
 
 /** Holds the key's time, and the times inside the value. */
-function restored(argv: Argv): Held {
-  const isMortal = Number(String(argv[2])) !== 0 && findOption(argv, 4, ['absttl']) >= 0;
-  const value = withHeldFields(bytesOf(argv[3]!));
-  const timed = isMortal ? argv.with(2, heldWord(argv[2]!)) : argv;
-  return { argv: value === undefined ? timed : timed.with(3, value), ofFields: value !== undefined };
+function deferRestoreExpiries(argv: Argv): DeferredCommand {
+  const hasAbsoluteTtl = Number(String(argv[2])) !== 0 && findOption(argv, 4, ['absttl']) >= 0;
+  const value = deferPayloadFieldExpiries(argToBuffer(argv[3]!));
+  const rewritten = hasAbsoluteTtl ? argv.with(2, deferKeyExpiry(argv[2]!)) : argv;
+  return { argv: value === undefined ? rewritten : rewritten.with(3, value), ofFields: value !== undefined };
 }
 
 /** Undefined when no field expires, or the payload is broken: the target will say so. */
-function withHeldFields(payload: Buffer): Buffer | undefined {
-  const opened = openPayload(payload);
-  const fields = opened && fieldsThatExpire(opened);
+function deferPayloadFieldExpiries(payload: Buffer): Buffer | undefined {
+  const opened = decodeDumpPayload(payload);
+  const fields = opened && readExpiringHashFields(opened);
   if (fields === undefined) return undefined;
-  const held = fields.map((field) =>
-    field.expireAtMs === undefined ? field : { ...field, expireAtMs: heldFieldTime(field.expireAtMs) },
+  const deferred = fields.map((field) =>
+    field.expireAtMs === undefined ? field : { ...field, expireAtMs: deferFieldExpiry(field.expireAtMs) },
   );
-  return sealPayload(
-    writeValue({ kind: 'hash', count: held.length, fields: held, firstDeathMs: FIELDS_SPAN_MS }),
+  return encodeDumpPayload(
+    writeValue({ kind: 'hash', count: deferred.length, fields: deferred, firstExpiryMs: FIELD_RANGE_MS }),
   );
 }
 
 /** Gives all keys of a table their real expiries back, and with `hasFields` those of hashes' fields, too. */
-export async function releaseExpiries(
-  asker: Asker,
+export async function restoreExpiries(
+  runner: CommandRunner,
   env: Env,
   database: string,
   hasFields: boolean,
 ): Promise<void> {
   const select: Argv = ['SELECT', database];
-  for await (const keys of scan(asker, env, database)) {
-    const times = await ask(asker, env, [select, ...keys.map((key): Argv => ['PEXPIRETIME', key])]);
-    const held = keys.filter((_, at) => (numberOf(times[at + 1]) ?? 0) >= HELD_MS);
-    if (hasFields) await releaseFields(asker, env, select, keys);
-    await ask(asker, env, [select, ...held.map((key): Argv => ['EVAL', RELEASE, 1, key, HELD_MS])]);
+  for await (const keys of scanKeys(runner, env, database)) {
+    const times = await sendWithRetries(runner, env, [
+      select,
+      ...keys.map((key): Argv => ['PEXPIRETIME', key]),
+    ]);
+    const deferred = keys.filter((_, at) => (replyNumber(times[at + 1]) ?? 0) >= KEY_OFFSET_MS);
+    if (hasFields) await restoreFieldExpiries(runner, env, select, keys);
+    await sendWithRetries(runner, env, [
+      select,
+      ...deferred.map((key): Argv => ['EVAL', RESTORE_KEY_EXPIRY_SCRIPT, 1, key, KEY_OFFSET_MS]),
+    ]);
   }
 }
 
-async function releaseFields(asker: Asker, env: Env, select: Argv, keys: readonly Buffer[]): Promise<void> {
-  const types = await ask(asker, env, [select, ...keys.map((key): Argv => ['TYPE', key])]);
-  let left = keys
-    .filter((_, at) => textOf(types[at + 1]) === 'hash')
+async function restoreFieldExpiries(
+  runner: CommandRunner,
+  env: Env,
+  select: Argv,
+  keys: readonly Buffer[],
+): Promise<void> {
+  const types = await sendWithRetries(runner, env, [select, ...keys.map((key): Argv => ['TYPE', key])]);
+  let pending = keys
+    .filter((_, at) => replyText(types[at + 1]) === 'hash')
     .map((key) => ({ key, cursor: '0' as string | undefined }));
-  while (left.length > 0) {
-    const [, ...next] = await ask(asker, env, [
+  while (pending.length > 0) {
+    const [, ...next] = await sendWithRetries(runner, env, [
       select,
-      ...left.map(({ key, cursor }): Argv => ['EVAL', RELEASE_FIELDS, 1, key, FIELDS_HELD_MS, cursor!]),
+      ...pending.map(
+        ({ key, cursor }): Argv => ['EVAL', RESTORE_FIELD_EXPIRIES_SCRIPT, 1, key, FIELD_OFFSET_MS, cursor!],
+      ),
     ]);
-    left = left
-      .map(({ key }, at) => ({ key, cursor: textOf(next[at]) }))
+    pending = pending
+      .map(({ key }, at) => ({ key, cursor: replyText(next[at]) }))
       .filter(({ cursor }) => cursor !== undefined && cursor !== '0');
   }
 }

@@ -5,15 +5,15 @@
  * writer has the commands on keys of several.
  */
 
-import { isForeign } from '../../rdb/dump-payload.js';
-import { nextTurn } from '../../runtime/env.js';
+import { isUnsupportedPayload } from '../../rdb/dump-payload.js';
+import { yieldToEventLoop } from '../../runtime/env.js';
 import { HASH_SLOTS, hash14 } from '../../slot/model/hash-slot.js';
-import { grouped } from '../../util/group-by.js';
-import { type Argv, bytesOf, sizeOf } from '../client/command-encoding.js';
-import { BatchWriter, type TargetHost } from './batch-writer.js';
-import { withHeldExpiry } from './deferred-expiries.js';
-import { type KeyFinder, nameOf } from './key-finder.js';
-import { batchesOf, type Destination, type Directed, type Round, roundsOf } from './rounds.js';
+import { groupBy } from '../../util/group-by.js';
+import { type Argv, argToBuffer, estimateCommandBytes } from '../client/command-encoding.js';
+import { BatchWriter, type TargetDeps } from './batch-writer.js';
+import { withDeferredExpiry } from './deferred-expiries.js';
+import { commandName, type KeyFinder } from './key-finder.js';
+import { type Destination, planRounds, type Round, type RoutedWrite, splitIntoBatches } from './rounds.js';
 
 export interface Write {
   /** A database's number or a table's name. */
@@ -23,31 +23,31 @@ export interface Write {
 
 /** Each writer's hash slots lie within one slot of a table with 1, 2, 4, ... 64 slots. */
 const WRITERS = 64;
-const MARK_PREFIX = 'talus:import:';
+const MARKER_PREFIX = 'talus:import:';
 /** Commands that are waiting. Beyond these bounds `add` waits. */
-const WAITING_BYTES_MAX = 16 * 1024 * 1024;
-const WAITING_COMMANDS_MAX = 16_384;
+const QUEUED_BYTES_MAX = 16 * 1024 * 1024;
+const QUEUED_COMMANDS_MAX = 16_384;
 
-export class Target {
+export class ImportTarget {
   commandsAdded = 0;
   /** How many of these are done. They are done in order of rounds. */
   commandsDone = 0;
   /** Some fields of hashes have held expiries, to be corrected at the end. */
-  hasHeldFields = false;
-  private waiting: Directed[] = [];
-  private waitingBytes = 0;
-  private whenTaken: (() => void)[] = [];
+  hasDeferredFieldExpiries = false;
+  private queue: RoutedWrite[] = [];
+  private queuedBytes = 0;
+  private blockedProducers: (() => void)[] = [];
   private round: Promise<void> | undefined;
   private failure: Error | undefined;
   /** Rejects when the target takes no more commands, also when none is added that it could refuse. */
   readonly failed: Promise<never>;
-  private fail!: (why: Error) => void;
+  private fail!: (error: Error) => void;
   private readonly writers: readonly BatchWriter[];
-  private readonly wideWriter: BatchWriter;
+  private readonly crossSlotWriter: BatchWriter;
   private readonly databases = new Set<string>();
 
   constructor(
-    private readonly host: TargetHost,
+    private readonly deps: TargetDeps,
     private readonly finder: KeyFinder,
   ) {
     this.failed = new Promise((_, reject) => {
@@ -55,30 +55,30 @@ export class Target {
     });
     // Most callers get the failure from `add`.
     this.failed.catch(() => {});
-    this.writers = marks().map((mark) => new BatchWriter(host, mark));
-    this.wideWriter = new BatchWriter(host, `${MARK_PREFIX}wide`);
+    this.writers = generateMarkerKeys().map((markerKey) => new BatchWriter(deps, markerKey));
+    this.crossSlotWriter = new BatchWriter(deps, `${MARKER_PREFIX}wide`);
   }
 
   /** Whether the target has this command and, for a RESTORE, this kind of value. */
-  canDo(argv: Argv): boolean {
-    if (!this.finder.knows(argv)) return false;
-    return !nameOf(argv).startsWith('restore') || !isForeign(bytesOf(argv[3]!));
+  supports(argv: Argv): boolean {
+    if (!this.finder.hasCommand(argv)) return false;
+    return !commandName(argv).startsWith('restore') || !isUnsupportedPayload(argToBuffer(argv[3]!));
   }
 
   /** Resolves when there is room for more. */
-  async add({ database, argv: asked }: Write): Promise<void> {
+  async add({ database, argv: original }: Write): Promise<void> {
     if (this.failure !== undefined) throw this.failure;
-    const { argv, ofFields } = this.host.holdsExpiries
-      ? withHeldExpiry(asked)
-      : { argv: asked, ofFields: false };
-    this.hasHeldFields ||= ofFields;
-    const keys = this.finder.keysOf(argv);
-    this.waiting.push({ database, argv, keys: keys ?? [], to: destinationOf(keys) });
-    this.waitingBytes += sizeOf(argv);
+    const { argv, ofFields } = this.deps.defersExpiries
+      ? withDeferredExpiry(original)
+      : { argv: original, ofFields: false };
+    this.hasDeferredFieldExpiries ||= ofFields;
+    const keys = this.finder.findKeys(argv);
+    this.queue.push({ database, argv, keys: keys ?? [], destination: findDestination(keys) });
+    this.queuedBytes += estimateCommandBytes(argv);
     this.commandsAdded += 1;
     this.round ??= this.runRounds();
     while (this.isFull && this.failure === undefined)
-      await new Promise<void>((resolve) => this.whenTaken.push(resolve));
+      await new Promise<void>((resolve) => this.blockedProducers.push(resolve));
     if (this.failure !== undefined) throw this.failure;
   }
 
@@ -91,63 +91,67 @@ export class Target {
   /** Waits for all commands, and deletes the marks. */
   async finish(): Promise<void> {
     await this.drained();
-    const marks = [...this.writers, this.wideWriter].map(({ mark }) => mark);
-    for (const database of this.databases) await this.wideWriter.runAlone(database, ['UNLINK', ...marks]);
+    const markerKeys = [...this.writers, this.crossSlotWriter].map(({ markerKey }) => markerKey);
+    for (const database of this.databases)
+      await this.crossSlotWriter.runWithoutTransaction(database, ['UNLINK', ...markerKeys]);
     this.close();
   }
 
   /** The tables that were written to, or may have been. */
   get writtenTables(): ReadonlySet<string> {
-    return new Set([...this.writers, this.wideWriter].flatMap(({ writtenTables }) => [...writtenTables]));
+    return new Set(
+      [...this.writers, this.crossSlotWriter].flatMap(({ writtenTables }) => [...writtenTables]),
+    );
   }
 
   close(): void {
-    for (const writer of [...this.writers, this.wideWriter]) writer.close();
+    for (const writer of [...this.writers, this.crossSlotWriter]) writer.close();
   }
 
   private get isFull(): boolean {
-    return this.waitingBytes > WAITING_BYTES_MAX || this.waiting.length > WAITING_COMMANDS_MAX;
+    return this.queuedBytes > QUEUED_BYTES_MAX || this.queue.length > QUEUED_COMMANDS_MAX;
   }
 
   /** Runs rounds until no command is waiting. What arrives during a round is in the next. */
   private async runRounds(): Promise<void> {
     try {
-      await nextTurn(this.host.env);
-      while (this.waiting.length > 0) {
-        const writes = this.take();
-        for (const round of roundsOf(writes)) {
+      await yieldToEventLoop(this.deps.env);
+      while (this.queue.length > 0) {
+        const writes = this.takeQueue();
+        for (const round of planRounds(writes)) {
           await this.run(round);
-          this.commandsDone += round.alone === undefined ? round.single.length + round.wide.length : 1;
+          this.commandsDone +=
+            round.barrier === undefined ? round.singleWriter.length + round.crossWriter.length : 1;
         }
       }
     } catch (error) {
       this.failure = error as Error;
       this.fail(this.failure);
-      this.take();
+      this.takeQueue();
     }
     this.round = undefined;
   }
 
-  private take(): readonly Directed[] {
-    const { waiting, whenTaken } = this;
-    this.waiting = [];
-    this.waitingBytes = 0;
-    this.whenTaken = [];
-    for (const goOn of whenTaken) goOn();
-    return waiting;
+  private takeQueue(): readonly RoutedWrite[] {
+    const { queue, blockedProducers } = this;
+    this.queue = [];
+    this.queuedBytes = 0;
+    this.blockedProducers = [];
+    for (const resume of blockedProducers) resume();
+    return queue;
   }
 
-  private async run({ single, wide, alone }: Round): Promise<void> {
-    const byWriter = grouped(single, ({ to }) => to as number);
-    const side = [...byWriter].map(([writer, own]) => this.runBatches(this.writers[writer]!, own));
-    await Promise.all([...side, this.runBatches(this.wideWriter, wide)]);
-    if (alone === undefined) return;
-    if (alone.to === 'unknown') return this.runBatches(this.wideWriter, [alone]);
-    return this.wideWriter.runAlone(alone.database, alone.argv);
+  private async run({ singleWriter, crossWriter, barrier }: Round): Promise<void> {
+    const byWriter = groupBy(singleWriter, ({ destination }) => destination as number);
+    const parallel = [...byWriter].map(([writer, writes]) => this.runBatches(this.writers[writer]!, writes));
+    await Promise.all([...parallel, this.runBatches(this.crossSlotWriter, crossWriter)]);
+    if (barrier === undefined) return;
+    if (barrier.destination === 'unknown') return this.runBatches(this.crossSlotWriter, [barrier]);
+    return this.crossSlotWriter.runWithoutTransaction(barrier.database, barrier.argv);
   }
 
-  private async runBatches(writer: BatchWriter, writes: readonly Directed[]): Promise<void> {
-    for (const batch of batchesOf(writes)) {
+  private async runBatches(writer: BatchWriter, writes: readonly RoutedWrite[]): Promise<void> {
+    for (const batch of splitIntoBatches(writes)) {
       const { database } = batch[0]!;
       this.databases.add(database);
       await writer.run(
@@ -158,24 +162,24 @@ export class Target {
   }
 }
 
-function destinationOf(keys: readonly Buffer[] | undefined): Destination {
+function findDestination(keys: readonly Buffer[] | undefined): Destination {
   if (keys === undefined) return 'unknown';
   if (keys.length === 0) return 'none';
-  const first = writerOf(keys[0]!);
-  return keys.every((key) => writerOf(key) === first) ? first : 'several';
+  const first = writerIndex(keys[0]!);
+  return keys.every((key) => writerIndex(key) === first) ? first : 'several';
 }
 
-function writerOf(key: Buffer): number {
+function writerIndex(key: Buffer): number {
   return Math.floor((hash14(key) * WRITERS) / HASH_SLOTS);
 }
 
 /** A key for each writer, in its own part of the hash slots. */
-function marks(): readonly string[] {
-  const found = new Map<number, string>();
-  for (let tag = 0; found.size < WRITERS; tag++) {
-    const mark = `${MARK_PREFIX}{${tag}}`;
-    const writer = writerOf(Buffer.from(mark));
-    if (!found.has(writer)) found.set(writer, mark);
+function generateMarkerKeys(): readonly string[] {
+  const keysByWriter = new Map<number, string>();
+  for (let tag = 0; keysByWriter.size < WRITERS; tag++) {
+    const markerKey = `${MARKER_PREFIX}{${tag}}`;
+    const writer = writerIndex(Buffer.from(markerKey));
+    if (!keysByWriter.has(writer)) keysByWriter.set(writer, markerKey);
   }
-  return Array.from({ length: WRITERS }, (_, writer) => found.get(writer)!);
+  return Array.from({ length: WRITERS }, (_, writer) => keysByWriter.get(writer)!);
 }

@@ -3,11 +3,11 @@
  */
 import type { Reply } from '../../resp/reply.js';
 import type { Argv } from '../client/command-encoding.js';
-import { bytesOf } from '../client/command-encoding.js';
-import { itemsOf, numberOf, textOf } from '../client/reply-accessors.js';
+import { argToBuffer } from '../client/command-encoding.js';
+import { replyItems, replyNumber, replyText } from '../client/reply-accessors.js';
 
 /** Places among the words; a negative `last` counts from the end. */
-interface Places {
+interface KeyPositions {
   readonly first: number;
   readonly last: number;
   readonly step: number;
@@ -16,41 +16,42 @@ interface Places {
 }
 
 export class KeyFinder {
-  private readonly commands = new Map<string, Places>();
+  private readonly commands = new Map<string, KeyPositions>();
 
   /** `answer` is the reply to COMMAND. */
-  constructor(answer: Reply) {
-    this.learn(answer);
+  constructor(commandReply: Reply) {
+    this.addCommands(commandReply);
   }
 
-  knows(argv: Argv): boolean {
-    return this.commands.has(nameOf(argv));
+  hasCommand(argv: Argv): boolean {
+    return this.commands.has(commandName(argv));
   }
 
   /** Undefined when the keys can't be found. */
-  keysOf(argv: Argv): readonly Buffer[] | undefined {
-    const name = nameOf(argv);
-    const places = this.commands.get(`${name}|${String(argv[1]).toLowerCase()}`) ?? this.commands.get(name);
-    if (places === undefined || places.isMovable) return undefined;
-    const { first, last, step } = places;
+  findKeys(argv: Argv): readonly Buffer[] | undefined {
+    const name = commandName(argv);
+    const positions =
+      this.commands.get(`${name}|${String(argv[1]).toLowerCase()}`) ?? this.commands.get(name);
+    if (positions === undefined || positions.isMovable) return undefined;
+    const { first, last, step } = positions;
     if (first === 0) return [];
     const end = last < 0 ? argv.length + last : last;
     const keys: Buffer[] = [];
-    for (let at = first; at <= end && at < argv.length; at += step) keys.push(bytesOf(argv[at]!));
+    for (let at = first; at <= end && at < argv.length; at += step) keys.push(argToBuffer(argv[at]!));
     return keys;
   }
 
-  private learn(answer: Reply): void {
-    for (const entry of itemsOf(answer)) {
-      const [name, , flags, first, last, step, , , , subcommands] = itemsOf(entry);
-      const isMovable = itemsOf(flags).some((flag) => textOf(flag) === 'movablekeys');
-      const [from, to, by] = [first, last, step].map((place) => numberOf(place) ?? 0);
-      this.commands.set(textOf(name)!.toLowerCase(), { first: from!, last: to!, step: by!, isMovable });
-      if (subcommands !== undefined) this.learn(subcommands);
+  private addCommands(commandReply: Reply): void {
+    for (const entry of replyItems(commandReply)) {
+      const [name, , flags, first, last, step, , , , subcommands] = replyItems(entry);
+      const isMovable = replyItems(flags).some((flag) => replyText(flag) === 'movablekeys');
+      const [from, to, by] = [first, last, step].map((position) => replyNumber(position) ?? 0);
+      this.commands.set(replyText(name)!.toLowerCase(), { first: from!, last: to!, step: by!, isMovable });
+      if (subcommands !== undefined) this.addCommands(subcommands);
     }
   }
 }
 
-export function nameOf(argv: Argv): string {
+export function commandName(argv: Argv): string {
   return String(argv[0]).toLowerCase();
 }

@@ -4,37 +4,38 @@
  */
 import type { Env } from '../../runtime/env.js';
 import type { Argv } from '../client/command-encoding.js';
-import { type Asker, ask } from '../client/command-runner.js';
-import { numberOf } from '../client/reply-accessors.js';
-import { scan } from '../client/scan-keys.js';
-import type { Target } from './import-target.js';
+import { type CommandRunner, sendWithRetries } from '../client/command-runner.js';
+import { replyNumber } from '../client/reply-accessors.js';
+import { scanKeys } from '../client/scan-keys.js';
+import type { ImportTarget } from './import-target.js';
 
-const FUNCTIONS_STAY = 'functions that the source has removed stay: with --merge nobody knows whose they are';
+const FUNCTIONS_KEPT_WARNING =
+  'functions that the source has removed stay: with --merge nobody knows whose they are';
 
-export class Tables {
-  private readonly entered = new Map<string, Promise<void>>();
+export class TargetTables {
+  private readonly prepared = new Map<string, Promise<void>>();
   /** All changes of functions, in order: for tables that are entered later. */
   private readonly functionCommands: Argv[] = [];
 
   constructor(
-    private readonly asker: Asker,
+    private readonly runner: CommandRunner,
     private readonly env: Env,
-    private readonly target: Target,
+    private readonly target: ImportTarget,
     private readonly mayMerge: boolean,
-    private readonly say: (text: string) => void,
+    private readonly report: (text: string) => void,
   ) {}
 
   get all(): readonly string[] {
-    return [...this.entered.keys()];
+    return [...this.prepared.keys()];
   }
 
   /** Must be called before a table is written to. */
-  enter(database: string): Promise<void> {
-    const before = this.entered.get(database);
-    if (before !== undefined) return before;
-    const entering = this.look(database);
-    this.entered.set(database, entering);
-    return entering;
+  prepare(database: string): Promise<void> {
+    const existing = this.prepared.get(database);
+    if (existing !== undefined) return existing;
+    const preparation = this.checkAndLoadFunctions(database);
+    this.prepared.set(database, preparation);
+    return preparation;
   }
 
   /**
@@ -43,41 +44,43 @@ export class Tables {
    */
   async changeFunctions(change: Argv): Promise<void> {
     const removesAll = isFlush(change);
-    if (removesAll && this.mayMerge) this.say(FUNCTIONS_STAY);
+    if (removesAll && this.mayMerge) this.report(FUNCTIONS_KEPT_WARNING);
     else if (removesAll) this.functionCommands.length = 0;
-    const argv = removesAll && !this.mayMerge ? change : replacing(change);
+    const argv = removesAll && !this.mayMerge ? change : toIdempotentChange(change);
     if (argv === undefined) return;
     this.functionCommands.push(argv);
-    for (const database of this.entered.keys()) await this.target.add({ database, argv });
+    for (const database of this.prepared.keys()) await this.target.add({ database, argv });
   }
 
   /** Enters a table for functions when the source has no keys. */
-  async enterForFunctions(database: string): Promise<void> {
-    if (this.entered.size === 0 && this.functionCommands.length > 0) await this.enter(database);
+  async prepareForFunctions(database: string): Promise<void> {
+    if (this.prepared.size === 0 && this.functionCommands.length > 0) await this.prepare(database);
   }
 
   /**
    * Deletes the keys that `owns` names, from one table or from all. One by one, in order with all other writes: after an unknown outcome a FLUSHDB
    * might be carried out late.
    */
-  async clear(owns: (key: Buffer) => boolean, only?: string): Promise<void> {
+  async clear(owns: (key: Buffer) => boolean, table?: string): Promise<void> {
     if (this.mayMerge) {
-      this.say('what the source has removed meanwhile stays: with --merge nobody knows whose it is');
+      this.report('what the source has removed meanwhile stays: with --merge nobody knows whose it is');
       return;
     }
     await this.target.drained();
-    for (const database of only === undefined ? this.all : [only]) {
-      for await (const keys of scan(this.asker, this.env, database)) {
+    for (const database of table === undefined ? this.all : [table]) {
+      for await (const keys of scanKeys(this.runner, this.env, database)) {
         for (const key of keys) if (owns(key)) await this.target.add({ database, argv: ['UNLINK', key] });
       }
     }
   }
 
-  private async look(database: string): Promise<void> {
-    const [, size] = await ask(this.asker, this.env, [['SELECT', database], ['DBSIZE']]).catch((why) => {
-      throw new Error(`table ${database} can't be used: ${why.message}`);
-    });
-    const keys = numberOf(size) ?? 0;
+  private async checkAndLoadFunctions(database: string): Promise<void> {
+    const [, size] = await sendWithRetries(this.runner, this.env, [['SELECT', database], ['DBSIZE']]).catch(
+      (error) => {
+        throw new Error(`table ${database} can't be used: ${error.message}`);
+      },
+    );
+    const keys = replyNumber(size) ?? 0;
     if (keys > 0 && !this.mayMerge)
       throw new Error(`table ${database} has ${keys} keys already: empty it, or add to them with --merge`);
     for (const argv of this.functionCommands) await this.target.add({ database, argv });
@@ -85,14 +88,14 @@ export class Tables {
 }
 
 function isFlush(argv: Argv): boolean {
-  return [argv[1], argv[3]].some((word) => String(word).toLowerCase() === 'flush');
+  return [argv[1], argv[3]].some((arg) => String(arg).toLowerCase() === 'flush');
 }
 
 /**
  * The change in a form that deletes nothing but what it names: LOAD [REPLACE] CODE, RESTORE PAYLOAD [FLUSH | APPEND | REPLACE], or DELETE NAME.
  * Undefined for FLUSH.
  */
-function replacing(argv: Argv): Argv | undefined {
+function toIdempotentChange(argv: Argv): Argv | undefined {
   switch (String(argv[1]).toLowerCase()) {
     case 'load':
       return ['FUNCTION', 'LOAD', 'REPLACE', argv.at(-1)!];

@@ -15,20 +15,20 @@ import type {
 import type { HotKeysView, SlowCalls } from '../../commands/server/node-admin.js';
 import type { Node } from '../node.js';
 import type { CommandCosts } from '../stats/command-costs.js';
-import { CommandNews } from '../stats/command-deltas.js';
+import { CommandDeltaReader } from '../stats/command-deltas.js';
 import type { CommandStats } from '../stats/command-stats.js';
-import type { ProcessFigures } from '../stats/process-stats.js';
-import type { DiskFigures } from './disk-stats.js';
+import type { ProcessStats } from '../stats/process-stats.js';
+import type { DiskStats } from './disk-stats.js';
 
-export interface ActivityParts {
+export interface ActivityDeps {
   readonly view: {
     readonly commandStats: CommandStats;
-    readonly costs: Pick<CommandCosts, 'runCounts' | 'sample'>;
+    readonly costs: Pick<CommandCosts, 'runCounts' | 'setSampling'>;
     readonly slowCalls: SlowCalls;
     readonly hotKeys: HotKeysView;
   };
-  readonly figures: Pick<ProcessFigures, 'cpu' | 'loop' | 'memoryBytes' | 'connections' | 'machineIdleMs'>;
-  readonly disk: () => DiskFigures;
+  readonly stats: Pick<ProcessStats, 'cpu' | 'loop' | 'memoryBytes' | 'connections' | 'machineIdleMs'>;
+  readonly disk: () => DiskStats;
   readonly monotonicMs: () => number;
   /** The node; undefined while its data is being opened. */
   node(): Pick<Node, 'replicas' | 'readiness'> | undefined;
@@ -37,17 +37,17 @@ export interface ActivityParts {
 /** Shortest span that an activity covers: reports come in bursts when leaderships move. */
 const SPAN_MS_MIN = 500;
 const SLOW_COMMANDS_MAX = 16;
-const SLOW_WORDS_MAX = 8;
+const SLOW_ARGS_MAX = 8;
 /** Hot keys are sent less often, because finding them sorts thousands of keys. */
-const HOT_KEYS_EVERY_MS = 5000;
+const HOT_KEYS_INTERVAL_MS = 5000;
 const HOT_KEYS_MAX = 16;
 /** A node is busy when its event loop works for at least this share of the time: with less, PM splits no slot, whatever `split-busy` says. */
-const BUSY = 0.01;
+const BUSY_UTILIZATION = 0.01;
 /** On a busy node, possible split points are reported for slots that run at least this share of the commands. */
-const MUCH = 0.25;
+const HOT_SLOT_SHARE = 0.25;
 
 export class ActivityReader {
-  private readonly news: CommandNews;
+  private readonly commandDeltas: CommandDeltaReader;
   private readonly reportedRuns = new Map<number, number>();
   private reportedAtMs: number;
   private reportedCpuMs: number;
@@ -56,27 +56,27 @@ export class ActivityReader {
   private reportedHotKeysAtMs = Number.NEGATIVE_INFINITY;
   private nextSlowId = 0;
 
-  constructor(private readonly parts: ActivityParts) {
-    this.news = new CommandNews(parts.view.commandStats);
-    this.reportedAtMs = parts.monotonicMs();
-    this.reportedCpuMs = cpuMsOf(parts.figures);
-    this.reportedBusyMs = parts.figures.loop().busyMs;
-    this.reportedIdleMs = parts.figures.machineIdleMs();
+  constructor(private readonly deps: ActivityDeps) {
+    this.commandDeltas = new CommandDeltaReader(deps.view.commandStats);
+    this.reportedAtMs = deps.monotonicMs();
+    this.reportedCpuMs = totalCpuMs(deps.stats);
+    this.reportedBusyMs = deps.stats.loop().busyMs;
+    this.reportedIdleMs = deps.stats.machineIdleMs();
   }
 
   /** The activity since the last call, which counts as sent; undefined until `SPAN_MS_MIN` has passed. */
   take(): Activity | undefined {
-    const nowMs = this.parts.monotonicMs();
+    const nowMs = this.deps.monotonicMs();
     const spanMs = nowMs - this.reportedAtMs;
     if (spanMs < SPAN_MS_MIN) return undefined;
     this.reportedAtMs = nowMs;
     const hotKeys = this.hotKeys(nowMs);
     const process = this.process();
-    const isBusy = process.loopBusyMs >= spanMs * BUSY;
-    this.parts.view.costs.sample(isBusy);
+    const isBusy = process.loopBusyMs >= spanMs * BUSY_UTILIZATION;
+    this.deps.view.costs.setSampling(isBusy);
     return {
       spanMs: Math.round(spanMs),
-      ...this.news.take(),
+      ...this.commandDeltas.take(),
       slots: this.slots(isBusy, spanMs),
       slowCommands: this.slowCommands(),
       process,
@@ -86,9 +86,9 @@ export class ActivityReader {
 
   /** Commands run since the last report, for each slot led here. A new leader's count includes what it applied as a follower in that span. */
   private slots(isBusy: boolean, spanMs: number): readonly SlotActivity[] {
-    const { runCounts } = this.parts.view.costs;
-    const replicas = this.parts.node()?.replicas;
-    const found: SlotActivity[] = [];
+    const { runCounts } = this.deps.view.costs;
+    const replicas = this.deps.node()?.replicas;
+    const activities: SlotActivity[] = [];
     for (const [groupId, { runs }] of runCounts) {
       const slot = replicas?.get(groupId);
       if (slot === undefined && replicas !== undefined) {
@@ -98,42 +98,46 @@ export class ActivityReader {
       }
       const commands = runs - (this.reportedRuns.get(groupId) ?? 0);
       this.reportedRuns.set(groupId, runs);
-      if (commands > 0 && slot?.isLeader) found.push({ groupId, commands });
+      if (commands > 0 && slot?.isLeader) activities.push({ groupId, commands });
     }
-    if (!isBusy) return found;
-    const all = found.reduce((sum, { commands }) => sum + commands, 0);
-    return found.map((one) => (one.commands < all * MUCH ? one : { ...one, cuts: this.cutsOf(one, spanMs) }));
+    if (!isBusy) return activities;
+    const totalCommands = activities.reduce((sum, { commands }) => sum + commands, 0);
+    return activities.map((activity) =>
+      activity.commands < totalCommands * HOT_SLOT_SHARE
+        ? activity
+        : { ...activity, cuts: this.splitCandidates(activity, spanMs) },
+    );
   }
 
-  private cutsOf({ groupId, commands }: SlotActivity, spanMs: number): readonly PossibleCut[] {
-    const { uses } = this.parts.view.costs.runCounts.get(groupId)!;
-    const state = this.parts.node()?.replicas.get(groupId)?.state;
-    if (uses === undefined || state === undefined) return [];
-    uses.pace((commands * 1000) / spanMs);
-    return uses.cuts(state.own.all ?? state.order.whole);
+  private splitCandidates({ groupId, commands }: SlotActivity, spanMs: number): readonly PossibleCut[] {
+    const { sampler } = this.deps.view.costs.runCounts.get(groupId)!;
+    const state = this.deps.node()?.replicas.get(groupId)?.state;
+    if (sampler === undefined || state === undefined) return [];
+    sampler.adjustRate((commands * 1000) / spanMs);
+    return sampler.splitCandidates(state.ownership.currentInterval ?? state.order.tableInterval);
   }
 
   private slowCommands(): readonly SlowCommand[] {
-    const calls = this.parts.view.slowCalls
+    const calls = this.deps.view.slowCalls
       .newest(SLOW_COMMANDS_MAX)
       .filter(({ id }) => id >= this.nextSlowId);
     this.nextSlowId = calls.length === 0 ? this.nextSlowId : calls[0]!.id + 1;
-    return calls.map(({ atMs, micros, words, address, clientName }) => ({
+    return calls.map(({ atMs, micros, args, address, clientName }) => ({
       ...{ atMs: Math.round(atMs), micros, address, clientName },
-      words: words.length <= SLOW_WORDS_MAX ? words : [...words.slice(0, SLOW_WORDS_MAX), Buffer.from('...')],
+      words: args.length <= SLOW_ARGS_MAX ? args : [...args.slice(0, SLOW_ARGS_MAX), Buffer.from('...')],
     }));
   }
 
   private process(): ProcessState {
-    const { figures, disk } = this.parts;
-    const [cpuMs, loopBusyMs, idleMs] = [cpuMsOf(figures), figures.loop().busyMs, figures.machineIdleMs()];
-    const node = this.parts.node();
+    const { stats, disk } = this.deps;
+    const [cpuMs, loopBusyMs, idleMs] = [totalCpuMs(stats), stats.loop().busyMs, stats.machineIdleMs()];
+    const node = this.deps.node();
     const state = {
       cpuMs: Math.round(cpuMs - this.reportedCpuMs),
       loopBusyMs: Math.round(loopBusyMs - this.reportedBusyMs),
       machineIdleMs: Math.round(idleMs - this.reportedIdleMs),
-      memoryBytes: figures.memoryBytes(),
-      clients: figures.connections(),
+      memoryBytes: stats.memoryBytes(),
+      clients: stats.connections(),
       ...disk(),
       diskLow: node?.replicas.diskLow ?? false,
       waitsFor: node?.readiness.reasons().join('; ') ?? '',
@@ -145,23 +149,23 @@ export class ActivityReader {
   }
 
   private hotKeys(nowMs: number): HotKeysState | undefined {
-    if (nowMs - this.reportedHotKeysAtMs < HOT_KEYS_EVERY_MS) return undefined;
-    const { report } = this.parts.view.hotKeys;
+    if (nowMs - this.reportedHotKeysAtMs < HOT_KEYS_INTERVAL_MS) return undefined;
+    const { report } = this.deps.view.hotKeys;
     if (report === undefined) return undefined;
     this.reportedHotKeysAtMs = nowMs;
     const { byMicros, byBytes, all } = report;
-    const [keys, whole] = report.options.isCpu ? [byMicros, all.micros] : [byBytes, all.bytes];
+    const [keys, totalWeight] = report.options.isCpu ? [byMicros, all.micros] : [byBytes, all.bytes];
     return {
       isRunning: report.isOn,
       keys: keys.slice(0, HOT_KEYS_MAX).map(([key, weight]) => ({
         key,
-        perMille: whole === 0 ? 0 : Math.min(1000, Math.round((weight * 1000) / whole)),
+        perMille: totalWeight === 0 ? 0 : Math.min(1000, Math.round((weight * 1000) / totalWeight)),
       })),
     };
   }
 }
 
-function cpuMsOf({ cpu }: Pick<ProcessFigures, 'cpu'>): number {
+function totalCpuMs({ cpu }: Pick<ProcessStats, 'cpu'>): number {
   const { user, system } = cpu();
   return (user + system) / 1000;
 }

@@ -14,15 +14,15 @@ export function debugTools(node: () => Node | undefined, log: Log): NodeView['de
   return {
     log: (message) => log.warn('DEBUG LOG', { message }),
     async reload() {
-      await node()?.checkpointer.round();
+      await node()?.checkpointer.runRound();
       for (const { state } of node()?.replicas.all ?? []) state.evict(0);
     },
-    expireActively(isOn) {
-      const own = node();
-      if (own !== undefined) own.replicas.duePace.isOn = isOn;
+    setActiveExpiry(isOn) {
+      const loadedNode = node();
+      if (loadedNode !== undefined) loadedNode.replicas.expiryPacer.isEnabled = isOn;
     },
   };
 }
 
 /** The setting `enable-debug-command`: DEBUG is open to no client, to those on this machine, or to all. */
-export type DebugCommand = 'no' | 'local' | 'yes';
+export type DebugCommandSetting = 'no' | 'local' | 'yes';

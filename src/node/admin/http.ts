@@ -5,8 +5,8 @@
 import { type OpsHttp, startOpsHttp } from '../../rpc/http/ops-http.js';
 import type { Env } from '../../runtime/env.js';
 import type { Node } from '../node.js';
-import type { ProcessFigures } from '../stats/process-stats.js';
-import { WaitingLog } from '../stats/readiness-log.js';
+import type { ProcessStats } from '../stats/process-stats.js';
+import { ReadinessLog } from '../stats/readiness-log.js';
 import { nodeMetrics } from './metrics.js';
 
 export async function startNodeHttp(
@@ -14,17 +14,17 @@ export async function startNodeHttp(
   host: string,
   port: number,
   node: Node,
-  figures: ProcessFigures,
+  stats: ProcessStats,
 ): Promise<OpsHttp> {
   const http = await startOpsHttp({
-    ...{ host, port, metrics: nodeMetrics(node, figures) },
+    ...{ host, port, metrics: nodeMetrics(node, stats) },
     health: () => ({ ok: true, reasons: [] }),
     ready: () => {
       const reasons = node.readiness.reasons();
       return { ok: reasons.length === 0, reasons };
     },
   });
-  const log = new WaitingLog(env, () => (node.stopping ? '' : node.readiness.waiting()));
+  const log = new ReadinessLog(env, () => (node.stopping ? '' : node.readiness.waitReason()));
   return {
     port: http.port,
     close: async () => {

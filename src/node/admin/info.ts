@@ -4,58 +4,58 @@
 import { redisVersion } from '../../commands/server/connection.js';
 import { MODULES } from '../../commands/server/module.js';
 import { packageVersion } from '../../rpc/grpc/package-root.js';
-import type { Clients } from '../clients/client-registry.js';
+import type { ClientRegistry } from '../clients/client-registry.js';
 import { clusterNodeName } from '../clients/redis-cluster/cluster-view.js';
 import type { Port } from '../clients/session.js';
 import type { Node } from '../node.js';
 import type { CommandStats } from '../stats/command-stats.js';
 import type { LiveSettings } from '../stats/live-settings.js';
-import type { ProcessFigures } from '../stats/process-stats.js';
-import type { InfoClient, Keyspace } from './keyspace-section.js';
+import type { ProcessStats } from '../stats/process-stats.js';
+import type { InfoClient, KeyspaceSection } from './keyspace-section.js';
 import { memorySection, poolBytes } from './memory-section.js';
 import type { StatsSection } from './stats-section.js';
 
 type Section = readonly (readonly [string, string])[];
 
-export interface InfoParts {
+export interface InfoDeps {
   readonly node: Node | undefined;
-  readonly figures: ProcessFigures;
+  readonly processStats: ProcessStats;
   readonly settings: LiveSettings;
-  readonly clients: Clients;
+  readonly clients: ClientRegistry;
   readonly commandStats: CommandStats;
-  readonly keyspace: Keyspace;
-  readonly stats: StatsSection;
+  readonly keyspace: KeyspaceSection;
+  readonly statsSection: StatsSection;
 }
 
 /** The sections in Redis' order. */
 export async function infoSections(
-  parts: InfoParts,
+  deps: InfoDeps,
   client: InfoClient,
 ): Promise<readonly (readonly [title: string, Section])[]> {
-  const sections = await ownSections(parts, client);
-  return sections.map(([title, fields]) => [title, [...fields, ...zerosOf(title)]] as const);
+  const sections = await buildSections(deps, client);
+  return sections.map(([title, fields]) => [title, [...fields, ...zeroFields(title)]] as const);
 }
 
-async function ownSections(
-  { node, figures, settings, clients, commandStats, keyspace, stats }: InfoParts,
+async function buildSections(
+  { node, processStats, settings, clients, commandStats, keyspace, statsSection }: InfoDeps,
   client: InfoClient,
 ): Promise<readonly (readonly [title: string, Section])[]> {
-  const ofNode = (title: string, section: (node: Node) => Section): (readonly [string, Section])[] =>
+  const ifLoaded = (title: string, section: (node: Node) => Section): (readonly [string, Section])[] =>
     node === undefined ? [] : [[title, section(node)]];
   const { port } = client;
   const { databases, tables } =
     node === undefined ? { databases: [], tables: [] } : await keyspace.sections(node, client);
-  const blocked = commandStats.waiting + clients.waiting;
+  const blocked = commandStats.waitCommandCount + clients.blockedCount;
   return [
-    ['Server', serverSection(node, figures, port)],
-    ['Clients', clientsSection(node, settings.maxClients, figures, blocked, clients)],
-    ['Memory', memorySection(node, figures, clients)],
-    ...ofNode('Pool', poolSection),
-    ['Persistence', persistenceSection(node, figures.wallMs())],
-    ['Stats', [...stats.section(node?.replicas.figures), ...channelFigures(node)]],
+    ['Server', serverSection(node, processStats, port)],
+    ['Clients', clientsSection(node, settings.maxClients, processStats, blocked, clients)],
+    ['Memory', memorySection(node, processStats, clients)],
+    ...ifLoaded('Pool', poolSection),
+    ['Persistence', persistenceSection(node, processStats.wallMs())],
+    ['Stats', [...statsSection.section(node?.replicas.stats), ...pubSubFields(node)]],
     ['Replication', replicationSection(node)],
-    ...ofNode('Async', asyncSection),
-    ['CPU', cpuSection(figures)],
+    ...ifLoaded('Async', asyncSection),
+    ['CPU', cpuSection(processStats)],
     ['Modules', modulesSection()],
     ['Commandstats', commandStats.commandSection()],
     ['Errorstats', commandStats.errorSection()],
@@ -69,24 +69,24 @@ async function ownSections(
   ];
 }
 
-function serverSection(node: Node | undefined, figures: ProcessFigures, port: Port): Section {
-  const seconds = Math.floor(figures.uptimeSeconds());
+function serverSection(node: Node | undefined, processStats: ProcessStats, port: Port): Section {
+  const seconds = Math.floor(processStats.uptimeSeconds());
   return [
     ['redis_version', redisVersion],
     ['talus_version', packageVersion()],
     ['redis_mode', port === 'cluster' ? 'cluster' : 'standalone'],
-    ['os', figures.system],
+    ['os', processStats.system],
     ['arch_bits', '64'],
     ['multiplexing_api', 'libuv'],
     ['process_supervised', 'no'],
-    ['process_id', String(figures.pid)],
-    ['tcp_port', String(figures.ports[port])],
-    ['server_time_usec', String(Math.floor(figures.wallMs() * 1000))],
+    ['process_id', String(processStats.pid)],
+    ['tcp_port', String(processStats.ports[port])],
+    ['server_time_usec', String(Math.floor(processStats.wallMs() * 1000))],
     ['uptime_in_seconds', String(seconds)],
     ['uptime_in_days', String(Math.floor(seconds / 86_400))],
     ['executable', process.execPath],
     ['io_threads_active', '0'],
-    ...(node === undefined ? [] : identityOf(node)),
+    ...(node === undefined ? [] : identityFields(node)),
   ];
 }
 
@@ -97,7 +97,7 @@ function modulesSection(): Section {
   ]);
 }
 
-function identityOf(node: Node): Section {
+function identityFields(node: Node): Section {
   return [
     ['run_id', clusterNodeName(node.incarnation, node.nodeId)],
     ['node_id', String(node.nodeId)],
@@ -106,8 +106,8 @@ function identityOf(node: Node): Section {
 }
 
 /** Numbers of channels and patterns that clients of this node listen to. */
-function channelFigures(node: Node | undefined): Section {
-  const { channel, pattern, shard } = node?.channels.here.topics.counts ?? {
+function pubSubFields(node: Node | undefined): Section {
+  const { channel, pattern, shard } = node?.pubsub.localSubscriptions.topics.counts ?? {
     channel: 0,
     pattern: 0,
     shard: 0,
@@ -116,32 +116,32 @@ function channelFigures(node: Node | undefined): Section {
     ['pubsub_channels', String(channel)],
     ['pubsub_patterns', String(pattern)],
     ['pubsubshard_channels', String(shard)],
-    ['tracking_total_keys', String(node?.channels.copies.keyCount ?? 0)],
-    ['tracking_total_items', String(node?.channels.copies.itemCount ?? 0)],
-    ['tracking_total_prefixes', String(node?.channels.here.topics.counts.prefix ?? 0)],
+    ['tracking_total_keys', String(node?.pubsub.trackingTable.keyCount ?? 0)],
+    ['tracking_total_items', String(node?.pubsub.trackingTable.itemCount ?? 0)],
+    ['tracking_total_prefixes', String(node?.pubsub.localSubscriptions.topics.counts.prefix ?? 0)],
   ];
 }
 
 function clientsSection(
   node: Node | undefined,
   maxClients: number,
-  figures: ProcessFigures,
+  processStats: ProcessStats,
   blocked: number,
-  { largestBuffers, keysWaitedFor, subscribers, watching }: Clients,
+  { largestBuffers, blockingKeyCounts, subscriberCount, watchCounts }: ClientRegistry,
 ): Section {
   return [
-    ['connected_clients', String(figures.connections())],
+    ['connected_clients', String(processStats.connections())],
     ['cluster_connections', '0'],
     ['maxclients', String(maxClients)],
     ['client_recent_max_input_buffer', String(largestBuffers.input)],
     ['client_recent_max_output_buffer', String(largestBuffers.output)],
     ['blocked_clients', String(blocked)],
-    ['tracking_clients', String(node?.channels.copies.count ?? 0)],
-    ['pubsub_clients', String(subscribers)],
-    ['watching_clients', String(watching.clients)],
-    ['total_watched_keys', String(watching.keys)],
-    ['total_blocking_keys', String(keysWaitedFor.all)],
-    ['total_blocking_keys_on_nokey', String(keysWaitedFor.orGone)],
+    ['tracking_clients', String(node?.pubsub.trackingTable.clientCount ?? 0)],
+    ['pubsub_clients', String(subscriberCount)],
+    ['watching_clients', String(watchCounts.clients)],
+    ['total_watched_keys', String(watchCounts.keys)],
+    ['total_blocking_keys', String(blockingKeyCounts.all)],
+    ['total_blocking_keys_on_nokey', String(blockingKeyCounts.unblocksOnDelete)],
   ];
 }
 
@@ -161,11 +161,11 @@ function persistenceSection(node: Node | undefined, wallMs: number): Section {
     ['aof_rewrite_in_progress', '0'],
     ['aof_last_bgrewrite_status', 'ok'],
     ['aof_last_write_status', 'ok'],
-    ...(node === undefined ? [] : diskFigures(node)),
+    ...(node === undefined ? [] : diskFields(node)),
   ];
 }
 
-function diskFigures(node: Node): Section {
+function diskFields(node: Node): Section {
   return [
     ['aof_current_size', String(node.binlog.sizeBytes)],
     ['binlog_bytes', String(node.binlog.sizeBytes)],
@@ -176,24 +176,24 @@ function diskFigures(node: Node): Section {
 
 function poolSection(node: Node): Section {
   const { replicas, checkpointer, settings } = node;
-  const { figures } = replicas;
+  const { stats: poolStats } = replicas;
   return [
     ['pool_bytes', String(poolBytes(node))],
     ['pool_bytes_max', String(settings.slot.poolBytes)],
     ['pool_dirty_bytes', String(checkpointer.dirtyBytes)],
-    ['pool_faults', String(figures.faults)],
-    ['pool_reruns_most', String(figures.rerunsMost)],
-    ['pool_records_loaded', String(figures.recordsLoaded)],
-    ['pool_pages_loaded', String(figures.pagesLoaded)],
-    ['pool_records_evicted', String(figures.recordsEvicted)],
-    ['pool_pages_evicted', String(figures.pagesEvicted)],
-    ['reads_refused', String(figures.readsRefused)],
+    ['pool_faults', String(poolStats.faults)],
+    ['pool_reruns_most', String(poolStats.maxRetries)],
+    ['pool_records_loaded', String(poolStats.recordsLoaded)],
+    ['pool_pages_loaded', String(poolStats.pagesLoaded)],
+    ['pool_records_evicted', String(poolStats.recordsEvicted)],
+    ['pool_pages_evicted', String(poolStats.pagesEvicted)],
+    ['reads_refused', String(poolStats.readsRejected)],
   ];
 }
 
 /** Processor times in seconds, with Redis' names; there are no child processes. */
-function cpuSection(figures: ProcessFigures): Section {
-  const { user, system } = figures.cpu();
+function cpuSection(processStats: ProcessStats): Section {
+  const { user, system } = processStats.cpu();
   const seconds = (micros: number): string => (micros / 1e6).toFixed(6);
   return [
     ['used_cpu_sys', seconds(system)],
@@ -212,43 +212,43 @@ function replicationSection(node: Node | undefined): Section {
     ['master_replid', clusterNodeName(node?.clusterId ?? '', node?.nodeId ?? 0)],
     ['master_replid2', '0'.repeat(40)],
     ['second_repl_offset', '-1'],
-    ...(node === undefined ? [] : replicaFigures(node)),
+    ...(node === undefined ? [] : replicaFields(node)),
   ];
 }
 
-function replicaFigures(node: Node): Section {
+function replicaFields(node: Node): Section {
   const slots = [...node.replicas.all];
   return [
     ['replicas', String(slots.length)],
-    ['replicas_damaged', String(node.replicas.damaged.size)],
+    ['replicas_damaged', String(node.replicas.corrupt.size)],
     ['slots_led', String(slots.filter((slot) => slot.isLeader).length)],
-    ['snapshots_sent', String(node.snapshots.figures.sent)],
-    ['snapshots_received', String(node.snapshots.figures.received)],
-    ['snapshots_failed', String(node.snapshots.figures.failed)],
+    ['snapshots_sent', String(node.snapshots.stats.sent)],
+    ['snapshots_received', String(node.snapshots.stats.received)],
+    ['snapshots_failed', String(node.snapshots.stats.failed)],
     ['placement_manager', node.placementUp ? 'up' : 'down'],
   ];
 }
 
 /** For async tables: writes that were lost since the start in slots that this node led. */
 function asyncSection(node: Node): Section {
-  const { cuts, all } = node.replicas;
+  const { lostWriteStats, all } = node.replicas;
   const slots = [...all].filter(({ descriptor }) => descriptor.isAsync);
   const tables = node.topology().topology.tables.filter(({ mode }) => mode === 'async');
   return [
     ['async_tables', tables.map(({ name }) => name).join(',')],
     ['async_replicas', String(slots.length)],
     ['async_replicas_ahead', String(slots.filter((slot) => slot.hasUncommitted).length)],
-    ['async_rollbacks', String(cuts.rollbacks)],
-    ['async_writes_cut', String(cuts.writes)],
-    ['async_keys_cut', String(cuts.keys)],
-    ['async_writes_in_doubt', String(cuts.doubtfulWrites)],
+    ['async_rollbacks', String(lostWriteStats.rollbacks)],
+    ['async_writes_cut', String(lostWriteStats.writes)],
+    ['async_keys_cut', String(lostWriteStats.keys)],
+    ['async_writes_in_doubt', String(lostWriteStats.doubtfulWrites)],
   ];
 }
 
 // Fields of INFO for things that don't exist here: snapshots in files of their own, processes that write them, eviction, defragmentation, replicas
 // that a client could see. Monitoring tools read these fields by name, and some of them fail when one is missing.
 
-const ZEROS: Readonly<Record<string, string>> = {
+const ZERO_FIELDS: Readonly<Record<string, string>> = {
   Server: 'redis_git_sha1 redis_git_dirty redis_build_id',
   Memory: `
     rss_overhead_bytes mem_fragmentation_bytes mem_not_counted_for_evict mem_replication_backlog
@@ -269,7 +269,7 @@ const ZEROS: Readonly<Record<string, string>> = {
     master_repl_offset repl_backlog_active repl_backlog_size repl_backlog_first_byte_offset repl_backlog_histlen`,
 };
 
-function zerosOf(title: string): readonly (readonly [string, string])[] {
-  const names = ZEROS[title]?.trim().split(/\s+/) ?? [];
+function zeroFields(title: string): readonly (readonly [string, string])[] {
+  const names = ZERO_FIELDS[title]?.trim().split(/\s+/) ?? [];
   return names.map((name) => [name, '0'] as const);
 }

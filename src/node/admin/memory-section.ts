@@ -3,22 +3,22 @@
  * of the data set is that of its part in memory.
  */
 import { scriptMemoryBytes } from '../../scripting/state-machine.js';
-import type { Clients } from '../clients/client-registry.js';
+import type { ClientRegistry } from '../clients/client-registry.js';
 import type { Node } from '../node.js';
-import type { ProcessFigures } from '../stats/process-stats.js';
+import type { ProcessStats } from '../stats/process-stats.js';
 
 type Section = readonly (readonly [string, string])[];
 
 export function memorySection(
   node: Node | undefined,
-  figures: ProcessFigures,
-  clients: Pick<Clients, 'bufferBytes'>,
+  stats: ProcessStats,
+  clients: Pick<ClientRegistry, 'bufferBytes'>,
 ): Section {
-  const { systemBytes, peakBytes, startBytes } = figures.memoryLimits();
-  const usedBytes = figures.memoryBytes();
+  const { systemBytes, peakBytes, startBytes } = stats.memoryLimits();
+  const usedBytes = stats.memoryBytes();
   const dataBytes = poolBytes(node);
-  const scripts = node?.scripts.known ?? { count: 0, bytes: 0 };
-  const { allocatedBytes, activeBytes } = figures.heap();
+  const scripts = node?.scripts.cacheStats ?? { count: 0, bytes: 0 };
+  const { allocatedBytes, activeBytes } = stats.heap();
   return [
     ...withHuman('used_memory', usedBytes),
     ...withHuman('used_memory_rss', usedBytes),
@@ -69,10 +69,10 @@ function humanBytes(bytes: number): string {
   return `${(bytes / 1024 ** power).toFixed(2)}${'KMGT'[power - 1]}`;
 }
 
-function percent(part: number, whole: number): string {
-  return `${((100 * part) / Math.max(1, whole)).toFixed(2)}%`;
+function percent(part: number, total: number): string {
+  return `${((100 * part) / Math.max(1, total)).toFixed(2)}%`;
 }
 
-function ratio(one: number, other: number): string {
-  return (one / Math.max(1, other)).toFixed(2);
+function ratio(numerator: number, denominator: number): string {
+  return (numerator / Math.max(1, denominator)).toFixed(2);
 }

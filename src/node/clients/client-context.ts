@@ -11,68 +11,68 @@
  */
 import { DATABASES_MAX, databaseNumber } from '../../cluster/databases.js';
 import { DEFAULT_TABLE_ID, type TableInfo, type UserInfo } from '../../cluster/topology.js';
-import type { Standing } from '../../commands/server/node-admin.js';
+import type { ClientContextView } from '../../commands/server/node-admin.js';
 import { error, OK, type Reply } from '../../resp/reply.js';
 import {
-  CHECKS_WAIT,
-  DROPPED,
   NO_PASSWORD_SET,
   NO_TABLE,
+  NO_TABLE_PERMISSION,
   NOT_AUTHENTICATED,
   NOT_SELECTED,
-  NOT_THIS_TABLE,
   STARTING,
+  TABLE_DROPPED,
+  TOO_MANY_PASSWORD_CHECKS,
   WRONG_PASSWORD,
 } from '../routing/error-replies.js';
-import type { Heard } from '../stats/client-info.js';
+import type { Subscription } from '../stats/client-info.js';
 import type { TopologyView } from '../topology/topology-view.js';
-import type { Access } from './auth/password-verifier.js';
+import type { PasswordVerifier } from './auth/password-verifier.js';
 import type { Users } from './auth/users.js';
-import type { NewDatabases } from './database-creator.js';
+import type { DatabaseCreator } from './database-creator.js';
 
-export interface TableHost {
-  readonly access: Access;
-  readonly databases: Pick<NewDatabases, 'count' | 'open'>;
+export interface ClientContextDeps {
+  readonly passwordVerifier: PasswordVerifier;
+  readonly databases: Pick<DatabaseCreator, 'count' | 'open'>;
   readonly users: Users;
   topology(): TopologyView;
 }
 
-type Found = TableInfo | Reply;
+type TableOrError = TableInfo | Reply;
 
 const DEFAULT_USER = 'default';
 
-export class CurrentTable implements Standing {
+export class ClientContext implements ClientContextView {
   private tableId = DEFAULT_TABLE_ID;
   private selectFailed = false;
-  private readonly opened = new Set<number>();
+  private readonly unlockedTableIds = new Set<number>();
   /** The default user's password, once verified. It is tried on tables that are selected later. */
-  private shown: Buffer | undefined;
+  private defaultPassword: Buffer | undefined;
   /** The name of the connection's ACL user; undefined for the default user and for a table's owner. */
-  private named: string | undefined;
+  private aclUserName: string | undefined;
   /** Whether tables without a password are open to the connection. It stays true if the default user is turned off later. */
-  private isAdmitted: boolean;
+  private mayUseOpenTables: boolean;
 
   constructor(
-    private readonly host: TableHost,
+    private readonly deps: ClientContextDeps,
     /** Called when the connection's rights may have changed. */
-    private readonly permissionChanged: () => void,
+    private readonly onPermissionsChanged: () => void,
   ) {
-    this.isAdmitted = host.users.isDefaultOn;
+    this.mayUseOpenTables = deps.users.isDefaultOn;
   }
 
-  /** The selected table; if undefined, commands on data are answered with `absence`. */
-  get info(): TableInfo | undefined {
+  /** The selected table; if undefined, commands on data are answered with `noTableError`. */
+  get currentTable(): TableInfo | undefined {
     return this.selectFailed ? undefined : this.selected;
   }
 
-  readonly isByRange = (): boolean => this.info?.by === 'range';
+  readonly isByRange = (): boolean => this.currentTable?.by === 'range';
 
   /** The tables that FLUSHALL covers: all numbered databases that the connection may use or, in a named table, only that one. */
-  get neighbours(): readonly TableInfo[] {
-    const { info } = this;
-    if (info === undefined) return [];
-    if (databaseNumber(info) === undefined) return [info];
-    const { tables } = this.host.topology().topology;
+  get flushAllTables(): readonly TableInfo[] {
+    const { currentTable } = this;
+    if (currentTable === undefined) return [];
+    if (databaseNumber(currentTable) === undefined) return [currentTable];
+    const { tables } = this.deps.topology().topology;
     return tables.filter((table) => databaseNumber(table) !== undefined && this.mayUse(table));
   }
 
@@ -80,216 +80,227 @@ export class CurrentTable implements Standing {
    * Copying tools select every database that INFO lists. So a connection in a named table sees only that table, under its id. Other
    * connections see the databases that they may use, including a named table that is older than databases and has the id of one.
    */
-  listedNumber(table: TableInfo): number | undefined {
-    const { info } = this;
-    const number = databaseNumber(table) ?? table.tableId;
-    if (this.host.topology().table(String(number))?.tableId !== table.tableId) return undefined;
-    if (info !== undefined && databaseNumber(info) === undefined)
-      return table.tableId === info.tableId ? number : undefined;
-    const isDatabase = databaseNumber(table) !== undefined || number < DATABASES_MAX;
-    return isDatabase && this.mayUse(table) ? number : undefined;
+  listedDatabaseNumber(table: TableInfo): number | undefined {
+    const { currentTable } = this;
+    const selectedDatabase = databaseNumber(table) ?? table.tableId;
+    if (this.deps.topology().table(String(selectedDatabase))?.tableId !== table.tableId) return undefined;
+    if (currentTable !== undefined && databaseNumber(currentTable) === undefined)
+      return table.tableId === currentTable.tableId ? selectedDatabase : undefined;
+    const isDatabase = databaseNumber(table) !== undefined || selectedDatabase < DATABASES_MAX;
+    return isDatabase && this.mayUse(table) ? selectedDatabase : undefined;
   }
 
   /** Number of the database that the connection is in; undefined in a table that has a name. */
-  get number(): number | undefined {
-    const { info } = this;
-    return info && databaseNumber(info);
+  get selectedDatabase(): number | undefined {
+    const { currentTable } = this;
+    return currentTable && databaseNumber(currentTable);
   }
 
   /** The user name that CLIENT LIST shows. A named table's owner has the table's name. */
   get user(): string {
-    if (this.named !== undefined) return this.named;
-    const { info } = this;
-    return info === undefined || databaseNumber(info) !== undefined ? DEFAULT_USER : info.name;
+    if (this.aclUserName !== undefined) return this.aclUserName;
+    const { currentTable } = this;
+    return currentTable === undefined || databaseNumber(currentTable) !== undefined
+      ? DEFAULT_USER
+      : currentTable.name;
   }
 
   /** The database number, or the table id for a named table. */
   get databaseId(): number {
-    return this.number ?? this.info?.tableId ?? 0;
+    return this.selectedDatabase ?? this.currentTable?.tableId ?? 0;
   }
 
   /** Whether the connection may use table `default`, or is an ACL user without a list of tables. */
   get isOperator(): boolean {
-    if (this.named !== undefined) return this.users.all.get(this.named)?.tables === undefined;
-    const home = this.host.topology().tableById(DEFAULT_TABLE_ID);
-    return home === undefined || this.mayUse(home);
+    if (this.aclUserName !== undefined) return this.users.all.get(this.aclUserName)?.tables === undefined;
+    const defaultTable = this.deps.topology().tableById(DEFAULT_TABLE_ID);
+    return defaultTable === undefined || this.mayUse(defaultTable);
   }
 
-  knowsUser(name: string): boolean {
-    const isOwner = name === DEFAULT_USER || this.host.topology().table(name) !== undefined;
+  userExists(name: string): boolean {
+    const isOwner = name === DEFAULT_USER || this.deps.topology().table(name) !== undefined;
     return isOwner || this.users.all.has(name);
   }
 
   get users(): Users {
-    return this.host.users;
+    return this.deps.users;
   }
 
   /** Whether the connection's ACL user has been deleted. */
   get isUserDeleted(): boolean {
-    return this.named !== undefined && !this.users.all.has(this.named);
+    return this.aclUserName !== undefined && !this.users.all.has(this.aclUserName);
   }
 
-  mayHear(heard: readonly Heard[]): boolean {
+  mayUseSubscriptions(subscriptions: readonly Subscription[]): boolean {
     const permissions = this.users.get(this.user)?.permissions;
-    return heard.every(({ name, isPattern }) => permissions?.mayHear(name, isPattern) !== false);
+    return subscriptions.every(
+      ({ name, isPattern }) => permissions?.mayUseChannel(name, isPattern) !== false,
+    );
   }
 
   mayGrant(name: string): boolean {
-    const table = this.host.topology().table(name);
+    const table = this.deps.topology().table(name);
     return table === undefined ? /^\d+$/.test(name) : this.mayUse(table);
   }
 
   /** Whether the user may still use the selected table: the right may have been revoked since. */
-  get mayStay(): boolean {
-    const { info } = this;
-    return this.named === undefined || info === undefined || this.mayUse(info);
+  get mayUseSelectedTable(): boolean {
+    const { currentTable } = this;
+    return this.aclUserName === undefined || currentTable === undefined || this.mayUse(currentTable);
   }
 
-  get absence(): Reply {
+  get noTableError(): Reply {
     if (this.selectFailed) return NOT_SELECTED;
-    return this.tableId === DEFAULT_TABLE_ID ? STARTING : DROPPED;
+    return this.tableId === DEFAULT_TABLE_ID ? STARTING : TABLE_DROPPED;
   }
 
   /** Whether the connection is authenticated, and so may send more than the commands that log in. */
-  get isOpen(): boolean {
-    if (this.named !== undefined) return true;
+  get isAuthenticated(): boolean {
+    if (this.aclUserName !== undefined) return true;
     const table = this.selected;
     // While the topology is not known, a connection is trusted only if no table has a password. A connection whose table was dropped had been let
     // in, and must get the error that says so.
-    if (table === undefined) return this.tableId !== DEFAULT_TABLE_ID || this.guardedTables().length === 0;
+    if (table === undefined)
+      return this.tableId !== DEFAULT_TABLE_ID || this.passwordProtectedTables().length === 0;
     return this.mayUse(table);
   }
 
   reset(): void {
-    this.opened.clear();
-    this.shown = undefined;
-    this.named = undefined;
-    this.isAdmitted = this.users.isDefaultOn;
-    this.moveTo({ tableId: DEFAULT_TABLE_ID });
+    this.unlockedTableIds.clear();
+    this.defaultPassword = undefined;
+    this.aclUserName = undefined;
+    this.mayUseOpenTables = this.users.isDefaultOn;
+    this.switchTable({ tableId: DEFAULT_TABLE_ID });
   }
 
   /** AUTH. `user` names an ACL user, or else a table, whose password is then checked; undefined: the default user. */
   async authenticate(user: string | undefined, password: Buffer): Promise<Reply> {
-    const topology = this.host.topology();
+    const topology = this.deps.topology();
     if (topology.isUnknown) return STARTING;
     const { isDefaultOn } = this.users;
     if ((user ?? DEFAULT_USER) === DEFAULT_USER && !isDefaultOn) return WRONG_PASSWORD;
-    const named = user === undefined || user === DEFAULT_USER ? undefined : this.users.get(user);
-    if (named !== undefined) {
-      return this.users.admits(named, password) ? this.become(named.info) : WRONG_PASSWORD;
+    const aclUser = user === undefined || user === DEFAULT_USER ? undefined : this.users.get(user);
+    if (aclUser !== undefined) {
+      return this.users.checkPassword(aclUser, password)
+        ? this.switchToAclUser(aclUser.info)
+        : WRONG_PASSWORD;
     }
     const table = topology.table(user ?? DEFAULT_USER);
-    if (user === undefined && table?.passwordHash === undefined) return this.authenticateForLater(password);
+    if (user === undefined && table?.passwordHash === undefined) return this.authenticateAnyTable(password);
     if (table === undefined) return WRONG_PASSWORD;
     if (table.passwordHash !== undefined) {
-      const isRight = await this.host.access.verify(table, password);
-      if (!isRight) return isRight === undefined ? CHECKS_WAIT : WRONG_PASSWORD;
-      this.opened.add(table.tableId);
+      const isValid = await this.deps.passwordVerifier.verify(table, password);
+      if (!isValid) return isValid === undefined ? TOO_MANY_PASSWORD_CHECKS : WRONG_PASSWORD;
+      this.unlockedTableIds.add(table.tableId);
     }
-    this.named = undefined;
-    this.isAdmitted ||= isDefaultOn;
+    this.aclUserName = undefined;
+    this.mayUseOpenTables ||= isDefaultOn;
     const isDefault = table.tableId === DEFAULT_TABLE_ID;
-    this.shown = isDefault && table.passwordHash !== undefined ? Buffer.from(password) : undefined;
+    this.defaultPassword = isDefault && table.passwordHash !== undefined ? Buffer.from(password) : undefined;
     // A client that authenticates again, as after a password change, stays in its database.
-    const isOwn = table.tableId === this.tableId || (isDefault && this.isInDatabase);
-    if (!isOwn) return this.moveTo(table);
-    this.permissionChanged();
+    const keepsTable = table.tableId === this.tableId || (isDefault && this.isInDatabase);
+    if (!keepsTable) return this.switchTable(table);
+    this.onPermissionsChanged();
     return OK;
   }
 
   /** Switches to an ACL user. The connection keeps its table if that user may use it. */
-  private become({ name, tables }: UserInfo): Reply {
-    this.named = name;
-    this.opened.clear();
-    this.shown = undefined;
-    this.permissionChanged();
-    if (this.info !== undefined && this.mayUse(this.info)) return OK;
-    const topology = this.host.topology();
-    const home = tables?.map((table) => topology.table(table)).find((table) => table !== undefined);
-    if (home !== undefined || tables === undefined) return this.moveTo(home ?? { tableId: DEFAULT_TABLE_ID });
-    this.leave();
+  private switchToAclUser({ name, tables }: UserInfo): Reply {
+    this.aclUserName = name;
+    this.unlockedTableIds.clear();
+    this.defaultPassword = undefined;
+    this.onPermissionsChanged();
+    if (this.currentTable !== undefined && this.mayUse(this.currentTable)) return OK;
+    const topology = this.deps.topology();
+    const firstTable = tables?.map((table) => topology.table(table)).find((table) => table !== undefined);
+    if (firstTable !== undefined || tables === undefined)
+      return this.switchTable(firstTable ?? { tableId: DEFAULT_TABLE_ID });
+    this.deselect();
     return OK;
   }
 
   /** The connection has no table until it selects one. */
-  leave(): void {
+  deselect(): void {
     this.selectFailed = true;
   }
 
   /** `word`: a number or a name. Answers at once unless a password is to be checked. */
-  select(word: string): Reply | Promise<Reply> {
+  select(nameOrNumber: string): Reply | Promise<Reply> {
     // Deselect first, so that any failure leaves no table selected.
-    this.leave();
-    const enter = (found: TableInfo | Reply): Reply => ('kind' in found ? found : this.moveTo(found));
-    const found = this.find(word);
+    this.deselect();
+    const enter = (found: TableInfo | Reply): Reply => ('kind' in found ? found : this.switchTable(found));
+    const found = this.resolveTable(nameOrNumber);
     return found instanceof Promise ? found.then(enter) : enter(found);
   }
 
   /** A table that the connection may use, or why there is none for it. */
-  find(word: string): Found | Promise<Found> {
-    const topology = this.host.topology();
+  resolveTable(nameOrNumber: string): TableOrError | Promise<TableOrError> {
+    const topology = this.deps.topology();
     if (topology.isUnknown) return STARTING;
-    const table = topology.table(word);
-    if (this.isKeptFrom(table === undefined ? word : nameOf(table), table)) return NOT_THIS_TABLE;
-    if (table === undefined) return this.findNew(word);
-    return this.mayUse(table) ? table : this.open(table);
+    const table = topology.table(nameOrNumber);
+    if (this.isDeniedByAcl(table === undefined ? nameOrNumber : aclTableName(table), table))
+      return NO_TABLE_PERMISSION;
+    if (table === undefined) return this.resolveNewDatabase(nameOrNumber);
+    return this.mayUse(table) ? table : this.unlockTable(table);
   }
 
   /** Redis' databases exist without being created, so a numbered database is created when it is first selected. */
-  private findNew(word: string): Found | Promise<Found> {
-    if (!/^\d+$/.test(word)) return error('ERR invalid DB index');
-    const number = Number(word);
-    const { databases } = this.host;
-    if (number >= databases.count) return NO_TABLE;
-    if (this.host.topology().tableById(DEFAULT_TABLE_ID) === undefined) return STARTING;
-    return databases.open(number).then(
-      () => this.find(word),
-      (why: Error) =>
-        error(`ERR database ${number} is selected for the first time, and is not there yet: ${why.message}`),
+  private resolveNewDatabase(nameOrNumber: string): TableOrError | Promise<TableOrError> {
+    if (!/^\d+$/.test(nameOrNumber)) return error('ERR invalid DB index');
+    const selectedDatabase = Number(nameOrNumber);
+    const { databases } = this.deps;
+    if (selectedDatabase >= databases.count) return NO_TABLE;
+    if (this.deps.topology().tableById(DEFAULT_TABLE_ID) === undefined) return STARTING;
+    return databases.open(selectedDatabase).then(
+      () => this.resolveTable(nameOrNumber),
+      (cause: Error) =>
+        error(
+          `ERR database ${selectedDatabase} is selected for the first time, and is not there yet: ${cause.message}`,
+        ),
     );
   }
 
-  private async open(table: TableInfo): Promise<Found> {
-    if (this.shown === undefined) return NOT_AUTHENTICATED;
-    const isRight = await this.host.access.verify(table, this.shown);
-    if (!isRight) return isRight === undefined ? CHECKS_WAIT : NOT_AUTHENTICATED;
-    this.opened.add(table.tableId);
+  private async unlockTable(table: TableInfo): Promise<TableOrError> {
+    if (this.defaultPassword === undefined) return NOT_AUTHENTICATED;
+    const isValid = await this.deps.passwordVerifier.verify(table, this.defaultPassword);
+    if (!isValid) return isValid === undefined ? TOO_MANY_PASSWORD_CHECKS : NOT_AUTHENTICATED;
+    this.unlockedTableIds.add(table.tableId);
     return table;
   }
 
   /** AUTH while table `default` has no password: the password may be that of a table which the client selects next. */
-  private async authenticateForLater(password: Buffer): Promise<Reply> {
-    for (const table of this.guardedTables()) {
-      const isRight = await this.host.access.verify(table, password);
-      if (isRight === undefined) return CHECKS_WAIT;
-      if (!isRight) continue;
-      this.opened.add(table.tableId);
-      this.shown = Buffer.from(password);
+  private async authenticateAnyTable(password: Buffer): Promise<Reply> {
+    for (const table of this.passwordProtectedTables()) {
+      const isValid = await this.deps.passwordVerifier.verify(table, password);
+      if (isValid === undefined) return TOO_MANY_PASSWORD_CHECKS;
+      if (!isValid) continue;
+      this.unlockedTableIds.add(table.tableId);
+      this.defaultPassword = Buffer.from(password);
       return OK;
     }
     return NO_PASSWORD_SET;
   }
 
   /** Whether a user that an operator made may not use the table. */
-  private isKeptFrom(name: string, table: TableInfo | undefined): boolean {
-    if (this.named === undefined) return false;
-    const user = this.users.all.get(this.named);
+  private isDeniedByAcl(name: string, table: TableInfo | undefined): boolean {
+    if (this.aclUserName === undefined) return false;
+    const user = this.users.all.get(this.aclUserName);
     const tables = user === undefined ? [] : user.tables;
     if (tables !== undefined) return !tables.includes(name);
     return table !== undefined && databaseNumber(table) === undefined && table.passwordHash !== undefined;
   }
 
   private mayUse(table: TableInfo): boolean {
-    if (this.named !== undefined) return !this.isKeptFrom(nameOf(table), table);
-    if (this.opened.has(table.tableId)) return true;
-    if (table.passwordHash === undefined) return this.isAdmitted;
-    return this.opened.has(DEFAULT_TABLE_ID) && databaseNumber(table) !== undefined;
+    if (this.aclUserName !== undefined) return !this.isDeniedByAcl(aclTableName(table), table);
+    if (this.unlockedTableIds.has(table.tableId)) return true;
+    if (table.passwordHash === undefined) return this.mayUseOpenTables;
+    return this.unlockedTableIds.has(DEFAULT_TABLE_ID) && databaseNumber(table) !== undefined;
   }
 
-  private moveTo({ tableId }: Pick<TableInfo, 'tableId'>): Reply {
+  private switchTable({ tableId }: Pick<TableInfo, 'tableId'>): Reply {
     this.tableId = tableId;
     this.selectFailed = false;
-    this.permissionChanged();
+    this.onPermissionsChanged();
     return OK;
   }
 
@@ -300,15 +311,15 @@ export class CurrentTable implements Standing {
   }
 
   private get selected(): TableInfo | undefined {
-    return this.host.topology().tableById(this.tableId);
+    return this.deps.topology().tableById(this.tableId);
   }
 
-  private guardedTables(): readonly TableInfo[] {
-    return this.host.topology().topology.tables.filter(({ passwordHash }) => passwordHash !== undefined);
+  private passwordProtectedTables(): readonly TableInfo[] {
+    return this.deps.topology().topology.tables.filter(({ passwordHash }) => passwordHash !== undefined);
   }
 }
 
 /** A table's name in ACL rules: database 0 is `0`. */
-function nameOf(table: TableInfo): string {
+function aclTableName(table: TableInfo): string {
   return String(databaseNumber(table) ?? table.name);
 }

@@ -1,32 +1,32 @@
 /** The clients connected to this node, for the commands that concern other clients: CLIENT LIST, KILL, PAUSE. */
 
-import type { Asker, ClientsView, ClientView } from '../../commands/server/node-admin.js';
+import type { CallingClient, ClientsView, ClientView } from '../../commands/server/node-admin.js';
 import type { Env, Timer } from '../../runtime/env.js';
 import { invariant } from '../../util/assert.js';
-import { type ClientFacts, clientLine, watchedKeys } from '../stats/client-info.js';
+import { type ClientInfo, formatClientInfo, watchedKeys } from '../stats/client-info.js';
 import { Monitors } from './monitors.js';
 import { ClientPause } from './pause.js';
 
-export class Clients implements ClientsView {
+export class ClientRegistry implements ClientsView {
   readonly pause: ClientPause;
   readonly monitors: Monitors;
-  readonly idle: IdleClients;
-  private readonly connected = new Map<number, ClientFacts>();
+  readonly idleReaper: IdleClientReaper;
+  private readonly connected = new Map<number, ClientInfo>();
 
   constructor(
     /** The clock that all clients' timestamps use. */
-    readonly env: Pick<Env, 'after' | 'latelyMs' | 'monotonicMs' | 'wallMs'>,
+    readonly env: Pick<Env, 'after' | 'cachedMonotonicMs' | 'monotonicMs' | 'wallMs'>,
     settings: { readonly timeout: number },
     monitorsChanged: () => void = () => {},
   ) {
     this.pause = new ClientPause(env, () => {
-      for (const client of this.connected.values()) client.gatesChanged();
+      for (const client of this.connected.values()) client.invalidateChecks();
     });
-    this.idle = new IdleClients(env, settings, () => this.served());
+    this.idleReaper = new IdleClientReaper(env, settings, () => this.nonMonitors());
     this.monitors = new Monitors(() => env.wallMs(), monitorsChanged);
   }
 
-  add(client: ClientFacts): void {
+  add(client: ClientInfo): void {
     // The id is part of the session's name, by which slots order its requests.
     invariant(!this.connected.has(client.connection.id), 'two connections have one id', {
       id: client.connection.id,
@@ -34,49 +34,49 @@ export class Clients implements ClientsView {
     this.connected.set(client.connection.id, client);
   }
 
-  remove(client: ClientFacts): void {
+  remove(client: ClientInfo): void {
     this.connected.delete(client.connection.id);
     this.monitors.remove(client.connection);
   }
 
-  find(id: number): ClientFacts | undefined {
+  find(id: number): ClientInfo | undefined {
     return this.connected.get(id);
   }
 
   /** Number of clients that are blocked or paused. */
-  get waiting(): number {
-    let waiting = this.pause.waiting;
-    for (const { blocked } of this.connected.values()) if (blocked.isWaiting) waiting++;
-    return waiting;
+  get blockedCount(): number {
+    let blockedCount = this.pause.pausedCount;
+    for (const { blocked } of this.connected.values()) if (blocked.isWaiting) blockedCount++;
+    return blockedCount;
   }
 
-  /** Number of keys on which clients are blocked; `orGone` counts those whose deletion also ends a call. */
-  get keysWaitedFor(): { readonly all: number; readonly orGone: number } {
+  /** Number of keys on which clients are blocked; `unblocksOnDelete` counts those whose deletion also ends a call. */
+  get blockingKeyCounts(): { readonly all: number; readonly unblocksOnDelete: number } {
     const all = new Set<string>();
-    const orGone = new Set<string>();
-    for (const { blocked, current } of this.connected.values()) {
+    const unblocksOnDelete = new Set<string>();
+    for (const { blocked, context } of this.connected.values()) {
       if (!blocked.isWaiting) continue;
       for (const name of blocked.keys.names) {
-        all.add(`${current.databaseId} ${name}`);
-        if (blocked.keys.orGone) orGone.add(`${current.databaseId} ${name}`);
+        all.add(`${context.databaseId} ${name}`);
+        if (blocked.keys.unblocksOnDelete) unblocksOnDelete.add(`${context.databaseId} ${name}`);
       }
     }
-    return { all: all.size, orGone: orGone.size };
+    return { all: all.size, unblocksOnDelete: unblocksOnDelete.size };
   }
 
   /** Number of clients that subscribe to a channel or pattern. */
-  get subscribers(): number {
-    return [...this.connected.values()].filter(({ channels }) => channels.isListening).length;
+  get subscriberCount(): number {
+    return [...this.connected.values()].filter(({ pubsub }) => pubsub.isSubscribed).length;
   }
 
   /** Number of clients that WATCH keys, and of the distinct keys that they watch. */
-  get watching(): { readonly clients: number; readonly keys: number } {
-    const each = [...this.connected.values()].map(watchedKeys).filter((keys) => keys.length > 0);
-    return { clients: each.length, keys: new Set(each.flat()).size };
+  get watchCounts(): { readonly clients: number; readonly keys: number } {
+    const keysPerClient = [...this.connected.values()].map(watchedKeys).filter((keys) => keys.length > 0);
+    return { clients: keysPerClient.length, keys: new Set(keysPerClient.flat()).size };
   }
 
   /** All clients but those in MONITOR mode. */
-  private *served(): Iterable<ClientFacts> {
+  private *nonMonitors(): Iterable<ClientInfo> {
     for (const client of this.connected.values()) if (!this.monitors.has(client.connection)) yield client;
   }
 
@@ -97,47 +97,50 @@ export class Clients implements ClientsView {
     return largest;
   }
 
-  seenBy(asker: Asker): readonly ClientView[] {
-    const { user, isOperator } = asker.current;
+  visibleTo(caller: CallingClient): readonly ClientView[] {
+    const { user, isOperator } = caller.context;
     return [...this.connected.values()]
-      .filter(({ current }) => isOperator || current.user === user)
-      .map((client) => this.viewOf(client, asker.id));
+      .filter(({ context }) => isOperator || context.user === user)
+      .map((client) => this.toClientView(client, caller.id));
   }
 
   /** Closes, after their pending replies, the connections whose user was deleted or has lost the right to a channel that they listen to. */
   closeUnauthorized(): void {
-    for (const { current, connection, channels } of this.connected.values())
-      if (current.isUserDeleted || (channels.isListening && !current.mayHear(channels.heard)))
+    for (const { context, connection, pubsub } of this.connected.values())
+      if (
+        context.isUserDeleted ||
+        (pubsub.isSubscribed && !context.mayUseSubscriptions(pubsub.subscriptions))
+      )
         connection.closeAfterReplies();
   }
 
-  monitor({ id }: Asker, isOn: boolean): void {
+  monitor({ id }: CallingClient, isOn: boolean): void {
     const connection = this.find(id)?.connection;
     if (connection === undefined) return;
     if (isOn) this.monitors.add(connection);
     else this.monitors.remove(connection);
   }
 
-  pauseFor(ms: number, which: 'all' | 'write'): void {
-    this.pause.begin(ms, which);
+  pauseFor(ms: number, mode: 'all' | 'write'): void {
+    this.pause.begin(ms, mode);
   }
 
   unpause(): void {
     this.pause.end();
   }
 
-  private viewOf(client: ClientFacts, askerId: number): ClientView {
-    const { connection, current } = client;
+  private toClientView(client: ClientInfo, callerId: number): ClientView {
+    const { connection, context } = client;
     const nowMs = this.env.monotonicMs();
     return {
       id: connection.id,
-      user: current.user,
+      user: context.user,
       address: connection.remoteAddress,
       localAddress: connection.localAddress,
-      type: client.channels.isListening ? 'pubsub' : 'normal',
+      type: client.pubsub.isSubscribed ? 'pubsub' : 'normal',
       ageSeconds: Math.floor((nowMs - client.connectedAtMs) / 1000),
-      describe: () => clientLine(client, nowMs),
-      kill: () => (connection.id === askerId ? connection.closeAfterReplies() : connection.kill()),
+      describe: () => formatClientInfo(client, nowMs),
+      kill: () => (connection.id === callerId ? connection.closeAfterReplies() : connection.kill()),
     };
   }
 }
@@ -147,7 +150,7 @@ export class Clients implements ClientsView {
 
 const IDLE_CHECK_MS = 1000;
 
-class IdleClients {
+class IdleClientReaper {
   /** No timer runs while the setting is off. */
   private timer: Timer | undefined;
 
@@ -155,7 +158,7 @@ class IdleClients {
     private readonly env: Pick<Env, 'after' | 'monotonicMs'>,
     /** Seconds; 0: off. */
     private readonly settings: { readonly timeout: number },
-    private readonly clients: () => Iterable<ClientFacts>,
+    private readonly clients: () => Iterable<ClientInfo>,
   ) {}
 
   /** Closes idle connections and schedules the next check. Also to be called when the setting has changed. */
@@ -170,6 +173,6 @@ class IdleClients {
   }
 }
 
-function isBusy({ connection, channels, blocked }: ClientFacts): boolean {
-  return channels.isListening || blocked.isWaiting || connection.requestsInFlight > 0;
+function isBusy({ connection, pubsub, blocked }: ClientInfo): boolean {
+  return pubsub.isSubscribed || blocked.isWaiting || connection.requestsInFlight > 0;
 }

@@ -5,8 +5,8 @@
  * Commands of a transaction are shown when it runs, before their EXEC. Admin commands aren't shown, as in Redis. Those that scripts
  * call are shown where they run (node/stats/command-costs.ts): on the node that leads their slot.
  */
-import type { Args, CommandRow } from '../../commands/core/command-spec.js';
-import { withoutSecrets } from '../../commands/server/secrets.js';
+import type { Args, CommandSpec } from '../../commands/core/command-spec.js';
+import { redactSecrets } from '../../commands/server/secrets.js';
 import type { Connection } from '../../resp/connection.js';
 import type { Reply } from '../../resp/reply.js';
 import { quoted } from '../../util/quote.js';
@@ -20,7 +20,7 @@ export class Monitors {
   constructor(
     private readonly wallMs: () => number,
     /** Called when a monitor is added or removed. */
-    private readonly changed: () => void,
+    private readonly onChange: () => void,
   ) {}
 
   get isOn(): boolean {
@@ -33,34 +33,34 @@ export class Monitors {
 
   add(connection: Connection): void {
     this.connections.add(connection);
-    this.changed();
+    this.onChange();
   }
 
   remove(connection: Connection): void {
-    if (this.connections.delete(connection)) this.changed();
+    if (this.connections.delete(connection)) this.onChange();
   }
 
-  began(row: CommandRow, argv: Args, caller: Caller): void {
-    if (row.inTransaction !== 'runs' && !row.flags.includes('admin'))
-      this.tell(withoutSecrets(row.name, argv), caller);
+  onCallStart(spec: CommandSpec, argv: Args, caller: Caller): void {
+    if (spec.transactionRole !== 'runs' && !spec.flags.includes('admin'))
+      this.broadcastForClient(redactSecrets(spec.name, argv), caller);
   }
 
-  beganTogether(caller: Caller): void {
-    this.tell(EXEC, caller);
+  onExecStart(caller: Caller): void {
+    this.broadcastForClient(EXEC, caller);
   }
 
-  calledByScript(row: CommandRow, argv: Args, databaseId: number): void {
-    if (!row.flags.includes('admin')) this.show(argv, databaseId, 'lua');
+  calledByScript(spec: CommandSpec, argv: Args, databaseId: number): void {
+    if (!spec.flags.includes('admin')) this.broadcast(argv, databaseId, 'lua');
   }
 
-  private tell(argv: Args, { connection, current }: Caller): void {
-    this.show(argv, current.databaseId, connection.remoteAddress);
+  private broadcastForClient(argv: Args, { connection, context }: Caller): void {
+    this.broadcast(argv, context.databaseId, connection.remoteAddress);
   }
 
-  private show(argv: Args, databaseId: number, who: string): void {
+  private broadcast(argv: Args, databaseId: number, source: string): void {
     const seconds = (this.wallMs() / 1000).toFixed(6);
-    const text = `${seconds} [${databaseId} ${who}] ${argv.map(quoted).join(' ')}`;
+    const text = `${seconds} [${databaseId} ${source}] ${argv.map(quoted).join(' ')}`;
     const line: Reply = { kind: 'simple', text };
-    for (const one of this.connections) one.push(line);
+    for (const connection of this.connections) connection.push(line);
   }
 }

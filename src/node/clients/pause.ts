@@ -4,73 +4,73 @@
  *
  * Overlapping pauses merge: the later end and the stricter mode apply.
  */
-import type { Args, CommandRow } from '../../commands/core/command-spec.js';
+import type { Args, CommandSpec } from '../../commands/core/command-spec.js';
 import { mayReplicate } from '../../commands/core/command-table.js';
-import { saysOfItself } from '../../commands/scripts/script.js';
+import { declaresFlag } from '../../commands/scripts/script.js';
 import type { Env, Timer } from '../../runtime/env.js';
 
 export class ClientPause {
   /** The requests that are paused; undefined: there is no pause. */
-  private which: 'all' | 'write' | undefined;
+  private mode: 'all' | 'write' | undefined;
   private untilMs = Number.NEGATIVE_INFINITY;
   private timer: Timer | undefined;
-  private held: (() => unknown)[] = [];
+  private pausedRequests: (() => unknown)[] = [];
 
   constructor(
     private readonly env: Pick<Env, 'after' | 'monotonicMs'>,
     /** A pause has begun or ended. */
-    private readonly changed: () => void = () => {},
+    private readonly onChange: () => void = () => {},
   ) {}
 
   get isOn(): boolean {
-    return this.which !== undefined;
+    return this.mode !== undefined;
   }
 
-  get waiting(): number {
-    return this.held.length;
+  get pausedCount(): number {
+    return this.pausedRequests.length;
   }
 
-  begin(ms: number, which: 'all' | 'write'): void {
-    this.which = this.which === 'all' ? 'all' : which;
+  begin(ms: number, mode: 'all' | 'write'): void {
+    this.mode = this.mode === 'all' ? 'all' : mode;
     this.untilMs = Math.max(this.untilMs, this.env.monotonicMs() + ms);
     this.timer?.cancel();
     this.timer = this.env.after(this.untilMs - this.env.monotonicMs(), () => this.end());
-    this.changed();
+    this.onChange();
   }
 
   end(): void {
-    const { held } = this;
+    const { pausedRequests } = this;
     this.timer?.cancel();
-    this.which = undefined;
+    this.mode = undefined;
     this.untilMs = Number.NEGATIVE_INFINITY;
-    this.held = [];
-    this.changed();
-    for (const run of held) run();
+    this.pausedRequests = [];
+    this.onChange();
+    for (const run of pausedRequests) run();
   }
 
   /** Calls `later` when the pause has ended; at once if there is none. */
-  hold(later: () => unknown): void {
-    if (this.isOn) this.held.push(later);
-    else later();
+  runAfterPause(resume: () => unknown): void {
+    if (this.isOn) this.pausedRequests.push(resume);
+    else resume();
   }
 
   /**
    * Queues `later` until the end of the pause if the request has to wait for that. False: the request may run now, and `later` is never called.
    * `transaction` is that of the request's connection.
    */
-  holdBack(
-    request: { readonly row: CommandRow; readonly argv: Args },
+  delayIfPaused(
+    request: { readonly spec: CommandSpec; readonly argv: Args },
     transaction: { readonly writes: boolean },
-    later: () => unknown,
+    resume: () => unknown,
   ): boolean {
-    const writes = request.row.inTransaction === 'runs' ? transaction.writes : mayWrite(request);
-    const isHeld = this.which === 'all' || (this.which === 'write' && writes);
-    if (isHeld) this.held.push(later);
-    return isHeld;
+    const writes = request.spec.transactionRole === 'runs' ? transaction.writes : mayWrite(request);
+    const isPaused = this.mode === 'all' || (this.mode === 'write' && writes);
+    if (isPaused) this.pausedRequests.push(resume);
+    return isPaused;
   }
 }
 
-export function mayWrite({ row, argv }: { readonly row: CommandRow; readonly argv: Args }): boolean {
-  const isText = row.scripts?.kind === 'call' && row.scripts.by === 'text';
-  return mayReplicate(row) && !(isText && saysOfItself(argv[1]!, 'no-writes'));
+export function mayWrite({ spec, argv }: { readonly spec: CommandSpec; readonly argv: Args }): boolean {
+  const isText = spec.scripts?.kind === 'call' && spec.scripts.identifiedBy === 'text';
+  return mayReplicate(spec) && !(isText && declaresFlag(argv[1]!, 'no-writes'));
 }

@@ -7,92 +7,95 @@
  * PUBLISH goes out only when the connection's earlier requests are answered, so a subscriber that gets the message can read what was written
  * before it. Later requests don't wait for that.
  */
-import { CHANNELS_LEVEL } from '../../cluster/features.js';
+import { PUBSUB_LEVEL } from '../../cluster/features.js';
 import { CommandError } from '../../commands/core/command-spec.js';
 import type { Request } from '../../commands/core/command-table.js';
-import type { ChannelKind, ChannelsView } from '../../commands/server/session.js';
+import type { ChannelKind, PubSubView } from '../../commands/server/session.js';
 import type { Connection } from '../../resp/connection.js';
 import { bulk, error, integer, NULL, type Reply } from '../../resp/reply.js';
-import type { Channels } from '../pubsub/pubsub.js';
+import type { PubSub } from '../pubsub/pubsub.js';
 import type { Subscriber } from '../pubsub/subscriptions.js';
-import { isOfKind, nameOf, type Topic, topicOf } from '../pubsub/topic.js';
-import { Topics } from '../pubsub/topic-set.js';
+import { isOfKind, type Topic, topicName, toTopic } from '../pubsub/topic.js';
+import { TopicSet } from '../pubsub/topic-set.js';
 import { STARTING } from '../routing/error-replies.js';
 import type { SessionQueue } from '../routing/session-queue.js';
-import type { Heard } from '../stats/client-info.js';
-import type { SessionHost } from './session-deps.js';
-import { Tracking, type TrackingHost } from './tracking.js';
-import { nowOrLater } from './value-or-promise.js';
+import type { Subscription } from '../stats/client-info.js';
+import type { SessionDeps } from './session-deps.js';
+import { ClientTracking, type TrackingDeps } from './tracking.js';
+import { valueOrPromise } from './value-or-promise.js';
 
-const NONE: ReadonlySet<Topic> = new Set();
-const NOTHING = { channel: 0, pattern: 0, shard: 0, prefix: 0 } as const;
+const NO_TOPICS: ReadonlySet<Topic> = new Set();
+const ZERO_COUNTS = { channel: 0, pattern: 0, shard: 0, prefix: 0 } as const;
 const PREFIXES: Readonly<Record<ChannelKind, string>> = { channel: '', pattern: 'p', shard: 's', prefix: '' };
-export class Listener implements ChannelsView, Subscriber {
+export class PubSubClient implements PubSubView, Subscriber {
   /** Created on demand: most connections never subscribe. */
-  private listensTo: Topics | undefined;
-  readonly tracking: Tracking;
+  private subscribedTopics: TopicSet | undefined;
+  readonly tracking: ClientTracking;
   /** Topics whose subscription is not confirmed yet. Their messages are not delivered. */
-  private unconfirmed = NONE;
+  private unconfirmed = NO_TOPICS;
   /** The connection's count of requests at its last SUBSCRIBE. */
-  private subscribedAt = -1;
+  private lastSubscribeRequest = -1;
 
   constructor(
-    private readonly host: Pick<SessionHost, 'channels' | 'topology'> & TrackingHost,
+    private readonly deps: Pick<SessionDeps, 'pubsub' | 'topology'> & TrackingDeps,
     private readonly connection: Pick<Connection, 'protocol' | 'push' | 'requests' | 'requestsInFlight'>,
-    private readonly queue: () => Pick<SessionQueue, 'name' | 'rememberReads' | 'whenAnswered'>,
+    private readonly queue: () => Pick<SessionQueue, 'name' | 'enableTracking' | 'afterPendingRequests'>,
     isByRange: () => boolean,
   ) {
-    const channels = (): Channels => this.channelsFor('client tracking');
-    this.tracking = new Tracking(host, connection, queue, channels, isByRange);
+    const pubsub = (): PubSub => this.requirePubSub('client tracking');
+    this.tracking = new ClientTracking(deps, connection, queue, pubsub, isByRange);
   }
 
-  get isListening(): boolean {
-    return this.listensTo !== undefined && this.listensTo.size > 0;
+  get isSubscribed(): boolean {
+    return this.subscribedTopics !== undefined && this.subscribedTopics.size > 0;
   }
 
   /** How many topics of each kind. */
   get counts(): Readonly<Record<ChannelKind, number>> {
-    return this.listensTo?.counts ?? NOTHING;
+    return this.subscribedTopics?.counts ?? ZERO_COUNTS;
   }
 
-  get heard(): readonly Heard[] {
-    return [...this.topics].map((topic) => ({ name: nameOf(topic), isPattern: isOfKind(topic, 'pattern') }));
+  get subscriptions(): readonly Subscription[] {
+    return [...this.topics].map((topic) => ({
+      name: topicName(topic),
+      isPattern: isOfKind(topic, 'pattern'),
+    }));
   }
 
-  private get topics(): Topics {
-    this.listensTo ??= new Topics();
-    return this.listensTo;
+  private get topics(): TopicSet {
+    this.subscribedTopics ??= new TopicSet();
+    return this.subscribedTopics;
   }
 
   /** Refuses a command that is not allowed while subscribed: in RESP2 a client can't distinguish other replies from messages. */
-  refusal({ row: { name } }: Request): Reply | undefined {
-    if (!this.isListening || this.connection.protocol === 3) return undefined;
+  rejectIfSubscribed({ spec: { name } }: Request): Reply | undefined {
+    if (!this.isSubscribed || this.connection.protocol === 3) return undefined;
     const allowed = '(P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET';
     return error(`ERR Can't execute '${name}': only ${allowed} are allowed in this context`);
   }
 
-  hear(topic: Topic, message: Reply, isOwn: boolean): boolean {
+  onMessage(topic: Topic, message: Reply, isOwn: boolean): boolean {
     if (this.unconfirmed.has(topic)) return false;
     // If SUBSCRIBE is the newest request, its reply may still be pending, and the message must not overtake it.
-    this.connection.push(message, isOwn || this.connection.requests === this.subscribedAt);
+    this.connection.push(message, isOwn || this.connection.requests === this.lastSubscribeRequest);
     return true;
   }
 
   subscribe(kind: ChannelKind, names: readonly Buffer[]): Reply | Promise<Reply> {
-    const channels = this.channelsFor(`${PREFIXES[kind]}subscribe`);
-    const fresh: Topic[] = [];
-    const answers = names.map((name) => {
-      const topic = topicOf(kind, name);
-      if (!this.topics.has(topic)) fresh.push(topic);
+    const pubsub = this.requirePubSub(`${PREFIXES[kind]}subscribe`);
+    const newTopics: Topic[] = [];
+    const confirmations = names.map((name) => {
+      const topic = toTopic(kind, name);
+      if (!this.topics.has(topic)) newTopics.push(topic);
       this.topics.add(topic);
       return this.confirmation('subscribe', kind, bulk(name));
     });
-    this.subscribedAt = this.connection.requests;
-    this.unconfirmed = new Set(fresh);
-    return nowOrLater((done) =>
-      channels.subscribe(fresh, this, () => {
-        this.unconfirmed = NONE;
-        done(this.answerEach(answers));
+    this.lastSubscribeRequest = this.connection.requests;
+    this.unconfirmed = new Set(newTopics);
+    return valueOrPromise((done) =>
+      pubsub.subscribe(newTopics, this, () => {
+        this.unconfirmed = NO_TOPICS;
+        done(this.sendConfirmations(confirmations));
       }),
     );
   }
@@ -101,58 +104,61 @@ export class Listener implements ChannelsView, Subscriber {
     const topics =
       names.length === 0
         ? [...this.topics].filter((topic) => isOfKind(topic, kind))
-        : names.map((name) => topicOf(kind, name));
+        : names.map((name) => toTopic(kind, name));
     if (topics.length === 0) return this.confirmation('unsubscribe', kind, NULL);
-    const left = new Set(topics.filter((topic) => this.topics.has(topic)));
-    const answers = topics.map((topic) => {
+    const removed = new Set(topics.filter((topic) => this.topics.has(topic)));
+    const confirmations = topics.map((topic) => {
       this.topics.delete(topic);
-      return this.confirmation('unsubscribe', kind, bulk(nameOf(topic)));
+      return this.confirmation('unsubscribe', kind, bulk(topicName(topic)));
     });
-    if (left.size > 0) this.host.channels.unsubscribe([...left], this);
-    return this.answerEach(answers);
+    if (removed.size > 0) this.deps.pubsub.unsubscribe([...removed], this);
+    return this.sendConfirmations(confirmations);
   }
 
   /** Ends tracking and all subscriptions without confirmations, when the connection closes or is reset. */
-  leave(): void {
-    this.tracking.turnOff();
-    if (!this.isListening) return;
+  close(): void {
+    this.tracking.disable();
+    if (!this.isSubscribed) return;
     const topics = [...this.topics];
     for (const topic of topics) this.topics.delete(topic);
-    this.host.channels.unsubscribe(topics, this);
+    this.deps.pubsub.unsubscribe(topics, this);
   }
 
   publish(kind: ChannelKind, name: Buffer, payload: Buffer): Reply | Promise<Reply> {
-    const channels = this.channelsFor(`${PREFIXES[kind]}publish`);
-    const count = nowOrLater<number | Promise<number>>((done) =>
-      this.queue().whenAnswered(() => done(channels.publish(topicOf(kind, name), payload, this))),
+    const pubsub = this.requirePubSub(`${PREFIXES[kind]}publish`);
+    const count = valueOrPromise<number | Promise<number>>((done) =>
+      this.queue().afterPendingRequests(() => done(pubsub.publish(toTopic(kind, name), payload, this))),
     );
     return count instanceof Promise ? count.then(integer) : integer(count);
   }
 
-  active(kind: ChannelKind): readonly Buffer[] {
-    return [...this.channelsFor('pubsub').topics(kind)].map(nameOf);
+  activeChannels(kind: ChannelKind): readonly Buffer[] {
+    return [...this.requirePubSub('pubsub').topics(kind)].map(topicName);
   }
 
-  count(kind: ChannelKind, names: readonly Buffer[]): readonly number[] | Promise<readonly number[]> {
-    return this.channelsFor('pubsub').count(names.map((name) => topicOf(kind, name)));
+  subscriberCounts(
+    kind: ChannelKind,
+    names: readonly Buffer[],
+  ): readonly number[] | Promise<readonly number[]> {
+    return this.requirePubSub('pubsub').count(names.map((name) => toTopic(kind, name)));
   }
 
-  private channelsFor(command: string): Channels {
-    const topology = this.host.topology();
+  private requirePubSub(command: string): PubSub {
+    const topology = this.deps.topology();
     if (topology.isUnknown) throw new CommandError(STARTING.text);
-    if (topology.featureLevel >= CHANNELS_LEVEL) return this.host.channels;
+    if (topology.featureLevel >= PUBSUB_LEVEL) return this.deps.pubsub;
     const name = command.toUpperCase();
     throw new CommandError(`ERR ${name} needs all nodes to be upgraded: some run an older version`);
   }
 
-  private confirmation(word: string, kind: ChannelKind, name: Reply): Reply {
+  private confirmation(action: string, kind: ChannelKind, name: Reply): Reply {
     const { channel, pattern, shard } = this.counts;
     const count = integer(kind === 'shard' ? shard : channel + pattern);
-    return { kind: 'push', items: [bulk(PREFIXES[kind] + word), name, count] };
+    return { kind: 'push', items: [bulk(PREFIXES[kind] + action), name, count] };
   }
 
-  private answerEach([first, ...others]: readonly Reply[]): Reply {
-    for (const answer of others) this.connection.push(answer, true);
+  private sendConfirmations([first, ...others]: readonly Reply[]): Reply {
+    for (const reply of others) this.connection.push(reply, true);
     return first!;
   }
 }

@@ -2,31 +2,31 @@
 
 import type { NodeView } from '../../commands/server/session.js';
 import type { Port } from '../config/port.js';
-import type { Channels } from '../pubsub/pubsub.js';
-import type { Leaders } from '../routing/leader-cache.js';
+import type { PubSub } from '../pubsub/pubsub.js';
+import type { LeaderCache } from '../routing/leader-cache.js';
 import type { Router } from '../routing/router.js';
 import type { CommandCosts } from '../stats/command-costs.js';
 import type { CommandStats } from '../stats/command-stats.js';
 import type { LatencySpikes } from '../stats/latency-spikes.js';
 import type { LiveSettings } from '../stats/live-settings.js';
 import type { TopologyView } from '../topology/topology-view.js';
-import type { Access } from './auth/password-verifier.js';
+import type { PasswordVerifier } from './auth/password-verifier.js';
 import type { Users } from './auth/users.js';
-import type { Clients } from './client-registry.js';
-import type { NewDatabases } from './database-creator.js';
-import type { SharedScripts } from './script-manager.js';
+import type { ClientRegistry } from './client-registry.js';
+import type { DatabaseCreator } from './database-creator.js';
+import type { ScriptManager } from './script-manager.js';
 
 export type { Port };
 
-export interface SessionHost {
+export interface SessionDeps {
   readonly router: Router;
-  readonly leaders: Leaders;
-  readonly access: Access;
-  readonly scripts: SharedScripts;
-  readonly databases: Pick<NewDatabases, 'count' | 'open'>;
-  readonly channels: Channels;
+  readonly leaders: LeaderCache;
+  readonly passwordVerifier: PasswordVerifier;
+  readonly scripts: ScriptManager;
+  readonly databases: Pick<DatabaseCreator, 'count' | 'open'>;
+  readonly pubsub: PubSub;
   readonly users: Users;
-  readonly view: ServingView;
+  readonly view: NodeServices;
   readonly nodeId: number;
   /** Makes session names unique across restarts. */
   readonly incarnation: string;
@@ -41,10 +41,10 @@ export interface SessionHost {
 
 // What sessions use of their node: its figures, settings, statistics and list of clients.
 
-export interface ServingView extends NodeView {
+export interface NodeServices extends NodeView {
   readonly commandStats: CommandStats;
   readonly costs: CommandCosts;
-  readonly clients: Clients;
+  readonly clients: ClientRegistry;
   readonly settings: LiveSettings;
   readonly spikes: LatencySpikes;
   /** The folder for temporary files: the process may have no other to write to. */

@@ -4,207 +4,228 @@
  * On the plain port any node takes any key. On the cluster port a key led elsewhere is answered MOVED, keys must share
  * one hash slot, and commands without keys cover the slots led here: what Redis Cluster clients expect.
  */
-import { type Args, CommandError, type CommandRow, type LocalRow } from '../../commands/core/command-spec.js';
-import { gate, isWrite, type Request } from '../../commands/core/command-table.js';
+import {
+  type Args,
+  CommandError,
+  type CommandSpec,
+  type LocalCommand,
+} from '../../commands/core/command-spec.js';
+import { isWrite, type Request, resolveCommand } from '../../commands/core/command-table.js';
 import { runLocal } from '../../commands/server/local.js';
 import type { NodeView, Session, TableView } from '../../commands/server/session.js';
 import type { Connection, RequestHandler } from '../../resp/connection.js';
 import type { Protocol } from '../../resp/encoder.js';
-import type { Answer } from '../../resp/handler.js';
+import type { ReplyCallback } from '../../resp/handler.js';
 import type { Reply } from '../../resp/reply.js';
 import { isLoopback } from '../../rpc/security/credentials.js';
-import { LOADING, NOT_AUTHENTICATED, replyTo } from '../routing/error-replies.js';
+import { LOADING, NOT_AUTHENTICATED, outcomeToReply } from '../routing/error-replies.js';
 import type { ScriptUserOf } from '../routing/send-dist-txn.js';
 import { SessionQueue } from '../routing/session-queue.js';
-import { countAcks } from '../routing/wait-command.js';
-import { clientLine } from '../stats/client-info.js';
+import { waitForAcks } from '../routing/wait-command.js';
+import { formatClientInfo } from '../stats/client-info.js';
 import type { TopologyView } from '../topology/topology-view.js';
-import { denialOfAll, scriptUserOf } from './auth/acl-check.js';
+import { checkTransactionPermissions, findScriptUser } from './auth/acl-check.js';
 import { BlockedClient } from './blocked/blocked-client.js';
-import { CurrentTable } from './client-context.js';
-import { Listener } from './pubsub-client.js';
-import { TableCopy } from './rdb-sync.js';
+import { ClientContext } from './client-context.js';
+import { PubSubClient } from './pubsub-client.js';
+import { RdbSync } from './rdb-sync.js';
 import { clusterTableView } from './redis-cluster/cluster-view.js';
 import { ReplyMode } from './reply-mode.js';
-import { activeGates, firstOf, type GateSet, gatesOf, withoutFirst } from './request-checks.js';
-import type { Port, SessionHost } from './session-deps.js';
+import {
+  type CheckSet,
+  checksForCommand,
+  computeActiveChecks,
+  firstCheck,
+  withoutFirstCheck,
+} from './request-checks.js';
+import type { Port, SessionDeps } from './session-deps.js';
 import { SlotRequests } from './slot-requests.js';
-import { runQueued, Transaction } from './transaction.js';
+import { execTransaction, Transaction } from './transaction.js';
 
-export type { Port, SessionHost };
+export type { Port, SessionDeps };
 
 export class ClientSession implements Session, RequestHandler {
   name = '';
   libName = '';
   libVersion = '';
-  readsHere = false;
-  readonly current: CurrentTable;
+  allowFollowerRead = false;
+  readonly context: ClientContext;
   readonly replies = new ReplyMode();
   readonly transaction: Transaction;
   readonly blocked = new BlockedClient(this);
-  readonly copy = new TableCopy(this);
-  private ownQueue: SessionQueue | undefined;
+  readonly sync = new RdbSync(this);
+  private lazyQueue: SessionQueue | undefined;
   private slotRequests: SlotRequests | undefined;
-  readonly channels: Listener;
+  readonly pubsub: PubSubClient;
   readonly connectedAtMs: number;
-  isGone = false;
+  isClosed = false;
   /** The active gates; undefined: they must be recomputed. */
-  private gates: GateSet | undefined;
+  private cachedChecks: CheckSet | undefined;
   private topology: TopologyView | undefined;
   lastCommand = 'NULL';
   lastRequestAtMs: number;
 
   constructor(
-    readonly host: SessionHost,
+    readonly deps: SessionDeps,
     readonly connection: Connection,
     readonly port: Port,
   ) {
-    this.connectedAtMs = host.view.clients.env.latelyMs();
+    this.connectedAtMs = deps.view.clients.env.cachedMonotonicMs();
     this.transaction = new Transaction(
-      () => this.slots.maySpread,
-      () => host.topology().layout,
+      () => this.slots.allowsCrossSlot,
+      () => deps.topology().layout,
     );
     this.lastRequestAtMs = this.connectedAtMs;
-    const permissionChanged = (): void => {
+    const onPermissionsChanged = (): void => {
       connection.authenticated = this.authenticated;
     };
-    this.current = new CurrentTable(host, permissionChanged);
-    this.channels = new Listener(host, connection, () => this.queue, this.current.isByRange);
-    permissionChanged();
-    host.view.clients.add(this);
+    this.context = new ClientContext(deps, onPermissionsChanged);
+    this.pubsub = new PubSubClient(deps, connection, () => this.queue, this.context.isByRange);
+    onPermissionsChanged();
+    deps.view.clients.add(this);
   }
 
   // --- the road of a request -------------------------------------------------------------------------------
 
-  execute(argv: Args, asked: Answer): 'go' | 'hold' {
-    const request = gate(argv);
-    const isPlain = this.replies.mode === 'on' && request.row?.setsReplies !== true;
-    let answer = isPlain ? asked : this.replies.through(request.row, asked);
-    if (request.kind === 'refused') return this.refuse(request.row, request.reply, answer);
-    const { row } = request;
-    this.lastCommand = row.name;
-    this.lastRequestAtMs = this.host.view.clients.env.latelyMs();
+  execute(argv: Args, respondToClient: ReplyCallback): 'go' | 'hold' {
+    const request = resolveCommand(argv);
+    const isReplyModeOn = this.replies.mode === 'on' && request.spec?.setsReplyMode !== true;
+    let respond = isReplyModeOn ? respondToClient : this.replies.wrap(request.spec, respondToClient);
+    if (request.kind === 'refused') return this.reject(request.spec, request.reply, respond);
+    const { spec } = request;
+    this.lastCommand = spec.name;
+    this.lastRequestAtMs = this.deps.view.clients.env.cachedMonotonicMs();
     let isCounted = false;
-    for (let left = this.activeGateSet & gatesOf(row); left !== 0; left = withoutFirst(left)) {
-      const { kind, pass } = firstOf(left);
+    for (
+      let remaining = this.activeChecks & checksForCommand(spec);
+      remaining !== 0;
+      remaining = withoutFirstCheck(remaining)
+    ) {
+      const { kind, run } = firstCheck(remaining);
       if (kind === 'does' && !isCounted) {
-        answer = this.counted(request, answer);
+        respond = this.withCallStats(request, respond);
         isCounted = true;
       }
-      const verdict = pass(this, request, answer);
-      if (verdict === undefined) continue;
-      if (verdict === 'go' || verdict === 'hold') return verdict;
-      if (kind === 'refuses' && verdict.kind === 'error') return this.refuse(row, verdict, answer);
+      const result = run(this, request, respond);
+      if (result === undefined) continue;
+      if (result === 'go' || result === 'hold') return result;
+      if (kind === 'refuses' && result.kind === 'error') return this.reject(spec, result, respond);
       if (kind === 'fails') {
-        this.transaction.refused(row);
-        answer = this.counted(request, answer);
+        this.transaction.noteRejection(spec);
+        respond = this.withCallStats(request, respond);
       }
-      return this.answerNow(answer, verdict);
+      return this.respondNow(respond, result);
     }
-    const table = this.current.info;
+    const table = this.context.currentTable;
     const reply = table && this.slots.readNow(table, request);
     if (reply !== undefined) {
-      if (!isCounted) this.host.view.commandStats.answered(row, reply, argv, this, this.lastRequestAtMs);
-      return this.answerNow(answer, reply);
+      if (!isCounted)
+        this.deps.view.commandStats.recordSyncCall(spec, reply, argv, this, this.lastRequestAtMs);
+      return this.respondNow(respond, reply);
     }
-    const taken = this.runOnSlots(request, isCounted ? answer : this.counted(request, answer), true);
-    return row.holdsNext ? 'hold' : taken;
+    const flow = this.runOnSlots(request, isCounted ? respond : this.withCallStats(request, respond), true);
+    return spec.pausesPipeline ? 'hold' : flow;
   }
 
-  /** The active gates, recomputed after a new topology or a call of `gatesChanged`. */
-  get activeGateSet(): GateSet {
-    const topology = this.host.topology();
-    if (this.gates === undefined || topology !== this.topology) {
+  /** The active gates, recomputed after a new topology or a call of `invalidateChecks`. */
+  get activeChecks(): CheckSet {
+    const topology = this.deps.topology();
+    if (this.cachedChecks === undefined || topology !== this.topology) {
       this.topology = topology;
-      this.gates = activeGates(this);
+      this.cachedChecks = computeActiveChecks(this);
     }
-    return this.gates;
+    return this.cachedChecks;
   }
 
-  gatesChanged(): void {
-    this.gates = undefined;
+  invalidateChecks(): void {
+    this.cachedChecks = undefined;
   }
 
   /** Wraps `answer`, so that the command counts as a call in the statistics. The slow log shows EXEC with the commands that it runs. */
-  counted(request: Request, answer: Answer): Answer {
+  withCallStats(request: Request, respond: ReplyCallback): ReplyCallback {
     const { transaction, lastRequestAtMs } = this;
-    const shown = request.row.inTransaction === 'runs' ? transaction.shown(request) : request.argv;
-    return this.host.view.commandStats.called(request.row, answer, shown, this, lastRequestAtMs);
+    const slowLogArgs =
+      request.spec.transactionRole === 'runs' ? transaction.slowLogArgs(request) : request.argv;
+    return this.deps.view.commandStats.startCall(request.spec, respond, slowLogArgs, this, lastRequestAtMs);
   }
 
   /** Rejects a command; unauthenticated clients get only NOAUTH. A rejected SELECT deselects the table, and an open transaction is notified. */
-  refuse(row: CommandRow | undefined, reply: Reply, answer: Answer): 'go' {
-    if (row?.inTransaction === 'turns') this.current.leave();
-    const mayAsk = this.authenticated || row?.flags.includes('no_auth') === true;
-    const told = mayAsk ? reply : NOT_AUTHENTICATED;
-    this.transaction.refused(row);
-    this.host.view.commandStats.rejected(row, told);
-    return this.answerNow(answer, told);
+  reject(spec: CommandSpec | undefined, reply: Reply, respond: ReplyCallback): 'go' {
+    if (spec?.transactionRole === 'turns') this.context.deselect();
+    const isAllowed = this.authenticated || spec?.flags.includes('no_auth') === true;
+    const errorReply = isAllowed ? reply : NOT_AUTHENTICATED;
+    this.transaction.noteRejection(spec);
+    this.deps.view.commandStats.recordRejection(spec, errorReply);
+    return this.respondNow(respond, errorReply);
   }
 
-  private answerNow(answer: Answer, reply: Reply): 'go' {
-    answer(reply);
+  private respondNow(respond: ReplyCallback, reply: Reply): 'go' {
+    respond(reply);
     return 'go';
   }
 
   /** Runs a command that the node answers itself. It may change the active gates, also when it completes asynchronously. */
-  runHere(row: LocalRow, argv: Args, answer: Answer): 'go' | 'hold' {
+  runLocalCommand(spec: LocalCommand, argv: Args, respond: ReplyCallback): 'go' | 'hold' {
     // The next request need not wait for PUBLISH or EXEC, which keep their own order, unless EXEC has local commands or may run as a unit.
-    const { endsHere, mayBeUnit } = this.transaction;
-    const mayGoOn = isWrite(row) || (row.inTransaction === 'runs' && !endsHere && !mayBeUnit);
-    const reply = runLocal(row, this, argv);
-    this.gatesChanged();
-    if (!(reply instanceof Promise)) return this.answerNow(answer, reply);
-    void reply.then((later) => {
-      this.gatesChanged();
-      answer(later);
+    const { hasLocalCommands, mayBeCrossSlot } = this.transaction;
+    const mayStartNext =
+      isWrite(spec) || (spec.transactionRole === 'runs' && !hasLocalCommands && !mayBeCrossSlot);
+    const reply = runLocal(spec, this, argv);
+    this.invalidateChecks();
+    if (!(reply instanceof Promise)) return this.respondNow(respond, reply);
+    void reply.then((asyncReply) => {
+      this.invalidateChecks();
+      respond(asyncReply);
     });
-    return mayGoOn ? 'go' : 'hold';
+    return mayStartNext ? 'go' : 'hold';
   }
 
-  runOnSlots(request: Request, answer: Answer, isTried = false): 'go' | 'hold' {
-    const table = this.current.info;
-    if (table === undefined) return this.answerNow(answer, this.current.absence);
-    if (request.row.scripts !== undefined) return this.slots.runScript(table, request, answer);
-    if (request.row.way !== 'databases') return this.slots.run(table, request, answer, isTried);
-    this.slots.runInTables(table, this.current.neighbours, request, answer);
+  runOnSlots(request: Request, respond: ReplyCallback, triedReadNow = false): 'go' | 'hold' {
+    const table = this.context.currentTable;
+    if (table === undefined) return this.respondNow(respond, this.context.noTableError);
+    if (request.spec.scripts !== undefined) return this.slots.runScript(table, request, respond);
+    if (request.spec.routing !== 'databases') return this.slots.run(table, request, respond, triedReadNow);
+    this.slots.runInTables(table, this.context.flushAllTables, request, respond);
     return 'go';
   }
 
   async runTransaction(): Promise<Reply> {
-    const taken = this.transaction.take();
-    const isRefused = 'kind' in taken;
-    const ended = this.host.view.commandStats.calledTogether(isRefused ? [] : taken.requests, this);
-    if (isRefused) return taken;
-    const denied = this.host.topology().users && denialOfAll(this.host, this, taken.requests);
+    const queued = this.transaction.takeForExec();
+    const isRejected = 'kind' in queued;
+    const recordReply = this.deps.view.commandStats.startTransaction(isRejected ? [] : queued.requests, this);
+    if (isRejected) return queued;
+    const denied =
+      this.deps.topology().users && checkTransactionPermissions(this.deps, this, queued.requests);
     if (denied !== undefined) return denied;
-    const runHere = (row: LocalRow, argv: Args) => runLocal(row, this, argv);
-    return ended(await runQueued(this.host, taken, this.queue, runHere, this.scriptUser));
+    const runLocalCommand = (spec: LocalCommand, argv: Args) => runLocal(spec, this, argv);
+    return recordReply(
+      await execTransaction(this.deps, queued, this.queue, runLocalCommand, this.scriptUser),
+    );
   }
 
   /** The queue of the session's requests to slots, created on first use. */
   get queue(): SessionQueue {
-    const { host, connection } = this;
-    this.ownQueue ??= new SessionQueue(host.router, `${host.incarnation}:${connection.id}`);
-    return this.ownQueue;
+    const { deps, connection } = this;
+    this.lazyQueue ??= new SessionQueue(deps.router, `${deps.incarnation}:${connection.id}`);
+    return this.lazyQueue;
   }
 
   get slots(): SlotRequests {
-    this.slotRequests ??= new SlotRequests(this.host, this.queue, this);
+    this.slotRequests ??= new SlotRequests(this.deps, this.queue, this);
     return this.slotRequests;
   }
 
   readonly inputEnded = (): void => this.blocked.inputEnded();
 
   closed(): void {
-    this.channels.leave();
+    this.pubsub.close();
     // Requests under way end by themselves; their answers are dropped by the connection.
-    this.isGone = true;
-    this.host.view.clients.remove(this);
-    this.blocked.gone();
+    this.isClosed = true;
+    this.deps.view.clients.remove(this);
+    this.blocked.onDisconnect();
   }
 
-  readonly scriptUser: ScriptUserOf = (row) => scriptUserOf(this.host, this.current, row);
+  readonly scriptUser: ScriptUserOf = (spec) => findScriptUser(this.deps, this.context, spec);
 
   // --- what local commands see -----------------------------------------------------------------------------
 
@@ -225,22 +246,22 @@ export class ClientSession implements Session, RequestHandler {
   }
 
   get node(): NodeView {
-    return this.host.view;
+    return this.deps.view;
   }
 
   get table(): TableView {
-    if (this.host.isLoading) throw new CommandError(LOADING.text);
-    return clusterTableView(this.host, this.current.info, (slot, row, argv) => {
-      const table = this.current.info;
-      if (table === undefined) return Promise.resolve(this.current.absence);
+    if (this.deps.isLoading) throw new CommandError(LOADING.text);
+    return clusterTableView(this.deps, this.context.currentTable, (slot, spec, argv) => {
+      const table = this.context.currentTable;
+      if (table === undefined) return Promise.resolve(this.context.noTableError);
       return new Promise((resolve) => {
-        this.slots.route(table, slot, row, argv, (outcome) => resolve(replyTo(outcome)));
+        this.slots.route(table, slot, spec, argv, (outcome) => resolve(outcomeToReply(outcome)));
       });
     });
   }
 
   get authenticated(): boolean {
-    return this.current.isOpen;
+    return this.context.isAuthenticated;
   }
 
   quit(): void {
@@ -249,25 +270,25 @@ export class ClientSession implements Session, RequestHandler {
 
   reset(): void {
     this.name = '';
-    this.readsHere = false;
-    this.channels.leave();
+    this.allowFollowerRead = false;
+    this.pubsub.close();
     this.transaction.end();
     this.connection.protocol = 2;
-    this.current.reset();
+    this.context.reset();
   }
 
   get isAsync(): boolean {
-    return this.current.info?.mode === 'async';
+    return this.context.currentTable?.mode === 'async';
   }
 
-  async replicasWith(needed: number, timeoutMs: number): Promise<number> {
-    await new Promise<void>((resolve) => this.queue.whenAnswered(resolve));
+  async waitForReplicas(needed: number, timeoutMs: number): Promise<number> {
+    await new Promise<void>((resolve) => this.queue.afterPendingRequests(resolve));
     const { writes } = this.queue;
-    if (writes.size === 0) return (this.current.info?.replicas ?? 1) - 1;
-    return countAcks(this.host.router, writes, { needed, timeoutMs, isGone: () => this.isGone });
+    if (writes.size === 0) return (this.context.currentTable?.replicas ?? 1) - 1;
+    return waitForAcks(this.deps.router, writes, { needed, timeoutMs, isClientClosed: () => this.isClosed });
   }
 
-  describe(asking: Args): string {
-    return clientLine(this, this.host.view.clients.env.latelyMs(), asking);
+  describe(currentArgs: Args): string {
+    return formatClientInfo(this, this.deps.view.clients.env.cachedMonotonicMs(), currentArgs);
   }
 }

@@ -1,65 +1,77 @@
 /**
  * How a session's commands on keys get to the slots of a table: to one, in parts to several, or as a unit over them.
  */
-import { UNITS_LEVEL, UNLOGGED_READS_LEVEL } from '../../cluster/features.js';
+import { DIST_TXN_LEVEL, READ_VALIDATION_LEVEL } from '../../cluster/features.js';
 import type { TableInfo } from '../../cluster/topology.js';
-import type { Args, CommandRow } from '../../commands/core/command-spec.js';
+import type { Args, CommandSpec } from '../../commands/core/command-spec.js';
 import { isRead, isWrite, type Request } from '../../commands/core/command-table.js';
 import { error, type Reply } from '../../resp/reply.js';
-import type { CommandGroup } from '../../slot/model/request-body.js';
-import { isByRange, meantBy } from '../../slot/model/table-layout.js';
-import { CROSS_SLOT, replyTo } from '../routing/error-replies.js';
-import { walkRange } from '../routing/range-scan.js';
+import type { CommandBatch } from '../../slot/model/request-body.js';
+import { expectedRangeOfSlot, isByRange } from '../../slot/model/table-layout.js';
+import { CROSS_SLOT, outcomeToReply } from '../routing/error-replies.js';
+import { scanRange } from '../routing/range-scan.js';
 import { type CommandSender, MOVED, type RouteOutcome } from '../routing/route.js';
 import { scanFrom } from '../routing/scan-routing.js';
-import { type Plan, planOf, planOverTables, runParts, type SendPart } from '../routing/scatter-gather.js';
-import { type ScriptUserOf, sendUnit } from '../routing/send-dist-txn.js';
+import {
+  type Plan,
+  planOverTables,
+  planRequest,
+  type SendPart,
+  scatterGather,
+} from '../routing/scatter-gather.js';
+import { type ScriptUserOf, sendDistTxn } from '../routing/send-dist-txn.js';
 import type { SessionQueue } from '../routing/session-queue.js';
-import { UnitLine } from './dist-txn-pipeline.js';
-import { clusterPlan, slotsHere } from './redis-cluster/cluster-plan.js';
-import type { Port, SessionHost } from './session-deps.js';
-import { SEVERAL } from './transaction.js';
+import { DistTxnPipeline } from './dist-txn-pipeline.js';
+import { localSlotFilter, planClusterRequest } from './redis-cluster/cluster-plan.js';
+import type { Port, SessionDeps } from './session-deps.js';
+import { MULTIPLE_SLOTS } from './transaction.js';
 
 /** Usually the request's `Answer` (resp/handler.ts), which leads to `Connection.answer`. */
 type OnReply = (reply: Reply) => void;
 
-const SEND_AGAIN = error('TRYAGAIN the script needs keys of several slots: it was not run, send it again');
+const RETRY_CROSS_SLOT_SCRIPT = error(
+  'TRYAGAIN the script needs keys of several slots: it was not run, send it again',
+);
 
 /** The session, as far as its requests need it. */
-export interface Client {
+export interface RoutingClient {
   readonly port: Port;
-  readonly readsHere: boolean;
+  readonly allowFollowerRead: boolean;
   readonly scriptUser: ScriptUserOf;
 }
 
 export class SlotRequests implements CommandSender {
-  private readonly units: UnitLine;
+  private readonly distTxns: DistTxnPipeline;
 
   constructor(
-    private readonly host: SessionHost,
+    private readonly deps: SessionDeps,
     private readonly queue: SessionQueue,
-    private readonly client: Client,
+    private readonly client: RoutingClient,
   ) {
-    this.units = new UnitLine(host, queue, client.scriptUser);
+    this.distTxns = new DistTxnPipeline(deps, queue, client.scriptUser);
   }
 
   /** Answers a read synchronously from a local slot. undefined: that was not possible and had no effect; the caller must use `run`. */
   readNow(table: TableInfo, request: Request): Reply | undefined {
-    const { row, argv } = request;
-    if (!isRead(row) || row.scripts !== undefined) return undefined;
-    const plan = this.planIn(table, request);
+    const { spec, argv } = request;
+    if (!isRead(spec) || spec.scripts !== undefined) return undefined;
+    const plan = this.planRequest(table, request);
     if ('redirect' in plan || plan.kind !== 'one') return undefined;
-    const group: CommandGroup = { kind: 'lone', commands: [argv] };
-    return this.queue.readNow(table.groups[plan.slot]!.groupId, group, meantBy(table, plan.slot))?.[0];
+    const body: CommandBatch = { kind: 'lone', commands: [argv] };
+    return this.queue.readNow(
+      table.groups[plan.slot]!.groupId,
+      body,
+      expectedRangeOfSlot(table, plan.slot),
+    )?.[0];
   }
 
-  /** Runs a command on the slots that it needs. `isTried`: the caller has already tried `readNow`. */
-  run(table: TableInfo, request: Request, answer: OnReply, isTried = false): 'go' | 'hold' {
-    const plan = this.planIn(table, request);
-    if ('redirect' in plan) answer(plan.redirect);
-    else if (plan.kind === 'one') this.runOnOne(table, plan.slot, request, answer, isTried);
-    else if (plan.kind === 'crossSlot') this.runOverSlots(table, request, answer);
-    else this.runPlan(table, plan, request, answer);
+  /** Runs a command on the slots that it needs. `triedReadNow`: the caller has already tried `readNow`. */
+  run(table: TableInfo, request: Request, respond: OnReply, triedReadNow = false): 'go' | 'hold' {
+    const plan = this.planRequest(table, request);
+    if ('redirect' in plan) respond(plan.redirect);
+    else if (plan.kind === 'one') this.runOnSlot(table, plan.slot, request, respond, triedReadNow);
+    else if (plan.kind === 'crossSlot') this.runCrossSlot(table, request, respond);
+    else this.runPlan(table, plan, request, respond);
     return 'go';
   }
 
@@ -67,125 +79,134 @@ export class SlotRequests implements CommandSender {
    * Runs a script on the slot of its declared keys. If it uses keys of other slots it runs again as a unit, and later calls go straight to a
    * unit. The client's next request is held until a call has shown whether the script needs a unit; an error such as NOSCRIPT doesn't show that.
    */
-  runScript(table: TableInfo, asked: Request, answer: OnReply): 'go' | 'hold' {
-    if (!this.maySpread || isWholeTable(asked)) {
-      this.host.scripts.run(asked, table, (one, done) => void this.run(table, one, done), answer);
+  runScript(table: TableInfo, original: Request, respond: OnReply): 'go' | 'hold' {
+    if (!this.allowsCrossSlot || targetsAllSlots(original)) {
+      this.deps.scripts.run(
+        original,
+        table,
+        (rewritten, done) => void this.run(table, rewritten, done),
+        respond,
+      );
       return 'go';
     }
-    const { roads } = this.host.scripts;
+    const { routes } = this.deps.scripts;
     // Nothing is remembered for a table that has always had one slot: a script meets other slots there only during the first split.
-    const name = isUndivided(table) ? undefined : nameOfRoad(table, asked);
-    const road = name === undefined ? 'narrow' : roads.get(name);
-    let askedBy = 0;
-    const onSlots = (request: Request, done: OnReply): void => {
-      if (road === 'wide') return this.runOverSlots(table, request, done);
+    const name = wasNeverSplit(table) ? undefined : routeCacheKey(table, original);
+    const route = name === undefined ? 'narrow' : routes.get(name);
+    let requestCountAtSend = 0;
+    const dispatch = (request: Request, done: OnReply): void => {
+      if (route === 'wide') return this.runCrossSlot(table, request, done);
       this.run(table, request, (reply) => {
-        const isForeign = reply.kind === 'error' && reply.why === 'foreignKeys';
-        if (name !== undefined && (isForeign || reply.kind !== 'error'))
-          roads.set(name, isForeign ? 'wide' : 'narrow');
-        if (!isForeign) return done(reply);
-        if (road !== 'narrow') return this.runOverSlots(table, request, done);
+        const usesOtherSlots = reply.kind === 'error' && reply.why === 'foreignKeys';
+        if (name !== undefined && (usesOtherSlots || reply.kind !== 'error'))
+          routes.set(name, usesOtherSlots ? 'wide' : 'narrow');
+        if (!usesOtherSlots) return done(reply);
+        if (route !== 'narrow') return this.runCrossSlot(table, request, done);
         // Later requests of the client have been sent, so a second run would be out of order.
-        if (this.queue.requestCount !== askedBy || this.queue.isHeld) return done(SEND_AGAIN);
-        this.runOverSlots(table, request, done);
+        if (this.queue.requestCount !== requestCountAtSend || this.queue.isHeld)
+          return done(RETRY_CROSS_SLOT_SCRIPT);
+        this.runCrossSlot(table, request, done);
       });
-      askedBy = this.queue.requestCount;
+      requestCountAtSend = this.queue.requestCount;
     };
-    this.host.scripts.run(asked, table, onSlots, answer);
-    return road === undefined ? 'hold' : 'go';
+    this.deps.scripts.run(original, table, dispatch, respond);
+    return route === undefined ? 'hold' : 'go';
   }
 
   /** The group that has the keys of a command in a transaction, or why the command can't be a part of one. */
-  placeOf(table: TableInfo, request: Request): number | typeof SEVERAL | Reply {
-    const plan = this.planIn(table, request);
+  transactionTarget(table: TableInfo, request: Request): number | typeof MULTIPLE_SLOTS | Reply {
+    const plan = this.planRequest(table, request);
     if ('redirect' in plan) return plan.redirect;
-    const mayBeWide = request.row.group === 'scripting' && !isUndivided(table) && !isWholeTable(request);
-    if (this.maySpread && mayBeWide) return SEVERAL;
+    const mayBeCrossSlot =
+      request.spec.group === 'scripting' && !wasNeverSplit(table) && !targetsAllSlots(request);
+    if (this.allowsCrossSlot && mayBeCrossSlot) return MULTIPLE_SLOTS;
     if (plan.kind === 'one') return table.groups[plan.slot]!.groupId;
-    if (this.maySpread && (request.keys.length > 1 || this.readsWholeSlots(request, plan))) return SEVERAL;
+    if (this.allowsCrossSlot && (request.keys.length > 1 || this.readsEntireSlots(request, plan)))
+      return MULTIPLE_SLOTS;
     return table.slots === 1 && plan.kind !== 'crossSlot' ? table.groups[0]!.groupId : CROSS_SLOT;
   }
 
   /** Whether the command reads whole slots, like KEYS and DBSIZE, and all nodes support that in a unit. */
-  private readsWholeSlots({ row, keys }: Request, plan: Plan): boolean {
-    const isKnown = this.host.topology().featureLevel >= UNLOGGED_READS_LEVEL;
-    return isKnown && keys.length === 0 && plan.kind !== 'one' && row.group !== 'scripting';
+  private readsEntireSlots({ spec, keys }: Request, plan: Plan): boolean {
+    const isSupported = this.deps.topology().featureLevel >= READ_VALIDATION_LEVEL;
+    return isSupported && keys.length === 0 && plan.kind !== 'one' && spec.group !== 'scripting';
   }
 
-  runOverSlots(table: TableInfo, request: Request, answer: OnReply): void {
-    if (this.maySpread) this.units.add({ table, request, answer });
-    else answer(CROSS_SLOT);
+  runCrossSlot(table: TableInfo, request: Request, respond: OnReply): void {
+    if (this.allowsCrossSlot) this.distTxns.add({ table, request, respond });
+    else respond(CROSS_SLOT);
   }
 
   /** Runs a command whose keys a split has put into several slots. It skips the session's hold, because the held requests wait for it. */
-  async runAsUnit(table: TableInfo, request: Request): Promise<RouteOutcome> {
-    if (!this.maySpread) return MOVED;
-    return sendUnit(this.host, this.queue.pastHold, [{ table, request }], this.client.scriptUser);
+  async runAsDistTxn(table: TableInfo, request: Request): Promise<RouteOutcome> {
+    if (!this.allowsCrossSlot) return MOVED;
+    return sendDistTxn(this.deps, this.queue.bypassHold, [{ table, request }], this.client.scriptUser);
   }
 
   /** Whether a command may use keys of several slots: only on the plain port, and if all nodes support units. */
-  get maySpread(): boolean {
-    return this.client.port === 'plain' && this.host.topology().featureLevel >= UNITS_LEVEL;
+  get allowsCrossSlot(): boolean {
+    return this.client.port === 'plain' && this.deps.topology().featureLevel >= DIST_TXN_LEVEL;
   }
 
-  private runOnOne(
+  private runOnSlot(
     table: TableInfo,
     slot: number,
-    { row, argv }: Request,
-    answer: OnReply,
-    isTried: boolean,
+    { spec, argv }: Request,
+    respond: OnReply,
+    triedReadNow: boolean,
   ): void {
-    const done = (outcome: RouteOutcome): void => answer(replyTo(outcome));
-    if (!isTried) return this.route(table, slot, row, argv, done);
-    this.send(table, slot, row, argv, this.groupOf(row, argv), done);
+    const done = (outcome: RouteOutcome): void => respond(outcomeToReply(outcome));
+    if (!triedReadNow) return this.route(table, slot, spec, argv, done);
+    this.send(table, slot, spec, argv, this.buildBatch(spec, argv), done);
   }
 
-  private runPlan(table: TableInfo, plan: Plan, request: Request, answer: OnReply): void {
-    const { row, argv } = request;
+  private runPlan(table: TableInfo, plan: Plan, request: Request, respond: OnReply): void {
+    const { spec, argv } = request;
     switch (plan.kind) {
       case 'scan':
-        return scanFrom(plan.slot, argv, answer, {
+        return scanFrom(plan.slot, argv, respond, {
           table,
-          isHere: this.speaksOfNodes(table) ? slotsHere(this.host, table) : () => true,
-          ask: (slot, args, done) => this.route(table, slot, row, args, done),
+          includesSlot: this.usesClusterRouting(table) ? localSlotFilter(this.deps, table) : () => true,
+          send: (slot, args, done) => this.route(table, slot, spec, args, done),
         });
       case 'range':
-        return walkRange(table, plan.interval, argv, {
-          ask: (slot, args, done) => this.route(table, slot, row, args, done),
-          done: (outcome) => answer(replyTo(outcome)),
+        return scanRange(table, plan.interval, argv, {
+          send: (slot, args, done) => this.route(table, slot, spec, args, done),
+          done: (outcome) => respond(outcomeToReply(outcome)),
         });
       case 'parts':
-        if (row.way === 'names') return this.walk(table, plan, request, answer);
+        if (spec.routing === 'names') return this.runKeysScan(table, plan, request, respond);
         return this.runParts(
-          row,
+          spec,
           plan,
           () => table,
-          answer,
-          () => this.runAgain(table, request, answer),
+          respond,
+          () => this.rerouteIfChanged(table, request, respond),
         );
     }
   }
 
   /** Runs KEYS. It first waits for the client's earlier requests, since the walk is shared and may run in another client's session. */
-  private walk(
+  private runKeysScan(
     table: TableInfo,
     plan: Plan & { kind: 'parts' },
-    { row, argv }: Request,
-    answer: OnReply,
+    { spec, argv }: Request,
+    respond: OnReply,
   ): void {
-    const { port, readsHere } = this.client;
-    const what = [table.tableId, port, readsHere, argv[1]!.toString('latin1')].join(' ');
-    const begin = (done: OnReply): void => this.runParts(row, plan, () => table, done);
-    this.queue.whenAnswered(() => this.host.router.walks.take(what, begin, answer));
+    const { port, allowFollowerRead } = this.client;
+    const scanKey = [table.tableId, port, allowFollowerRead, argv[1]!.toString('latin1')].join(' ');
+    const startScan = (done: OnReply): void => this.runParts(spec, plan, () => table, done);
+    this.queue.afterPendingRequests(() => this.deps.router.keysScans.enqueue(scanKey, startScan, respond));
   }
 
-  planIn(table: TableInfo, request: Request): Plan | { readonly redirect: Reply } {
-    if (this.speaksOfNodes(table)) return clusterPlan(this.host, table, request, this.client.readsHere);
-    return planOf(request, table);
+  planRequest(table: TableInfo, request: Request): Plan | { readonly redirect: Reply } {
+    if (this.usesClusterRouting(table))
+      return planClusterRequest(this.deps, table, request, this.client.allowFollowerRead);
+    return planRequest(request, table);
   }
 
   /** Whether Redis Cluster routing applies: on the cluster port, except in a table by range, where any node serves any key. */
-  private speaksOfNodes(table: TableInfo): boolean {
+  private usesClusterRouting(table: TableInfo): boolean {
     return this.client.port === 'cluster' && !isByRange(table);
   }
 
@@ -193,36 +214,36 @@ export class SlotRequests implements CommandSender {
    * Runs a command in several tables (FLUSHALL) with one answer; success in only some of them is an unknown outcome. On the cluster port a client
    * asks each master of its own table, so a node that leads all of that table covers all slots of the other tables too.
    */
-  runInTables(own: TableInfo, tables: readonly TableInfo[], request: Request, answer: OnReply): void {
-    const here = this.planIn(own, request);
-    if ('redirect' in here) return answer(here.redirect);
-    const isWhole = here.kind === 'parts' && here.parts.length === own.slots;
+  runInTables(ownTable: TableInfo, tables: readonly TableInfo[], request: Request, respond: OnReply): void {
+    const ownPlan = this.planRequest(ownTable, request);
+    if ('redirect' in ownPlan) return respond(ownPlan.redirect);
+    const coversAllSlots = ownPlan.kind === 'parts' && ownPlan.parts.length === ownTable.slots;
     const { plan, tableOf } = planOverTables(tables, request, (table) =>
-      isWhole ? planOf(request, table) : this.planIn(table, request),
+      coversAllSlots ? planRequest(request, table) : this.planRequest(table, request),
     );
-    this.runParts(request.row, plan, tableOf, answer);
+    this.runParts(request.spec, plan, tableOf, respond);
   }
 
   /** Sends a command to one slot. `untilMs`: set if the command is being rerouted. */
   route(
     table: TableInfo,
     slot: number,
-    row: CommandRow,
+    spec: CommandSpec,
     argv: Args,
     done: (outcome: RouteOutcome) => void,
     untilMs?: number,
   ): void {
-    const group = this.groupOf(row, argv);
-    const replies = isWrite(row)
+    const body = this.buildBatch(spec, argv);
+    const replies = isWrite(spec)
       ? undefined
-      : this.queue.readNow(table.groups[slot]!.groupId, group, meantBy(table, slot));
+      : this.queue.readNow(table.groups[slot]!.groupId, body, expectedRangeOfSlot(table, slot));
     if (replies !== undefined) done({ kind: 'done', replies });
-    else this.send(table, slot, row, argv, group, done, untilMs);
+    else this.send(table, slot, spec, argv, body, done, untilMs);
   }
 
   /** The command as a CommandGroup (not a Raft group). A script carries its user if that user's rights are limited. */
-  private groupOf(row: CommandRow, argv: Args): CommandGroup {
-    const user = row.scripts && this.client.scriptUser(row);
+  private buildBatch(spec: CommandSpec, argv: Args): CommandBatch {
+    const user = spec.scripts && this.client.scriptUser(spec);
     return user === undefined
       ? { kind: 'lone', commands: [argv] }
       : { kind: 'lone', commands: [argv], users: [user] };
@@ -232,58 +253,59 @@ export class SlotRequests implements CommandSender {
   private send(
     table: TableInfo,
     slot: number,
-    row: CommandRow,
+    spec: CommandSpec,
     argv: Args,
-    group: CommandGroup,
+    body: CommandBatch,
     done: (outcome: RouteOutcome) => void,
-    untilMs?: number,
+    rerouteDeadlineMs?: number,
   ): void {
-    const kind = isWrite(row) ? 'write' : 'read';
-    const here = this.client.readsHere && kind === 'read';
-    const meant = meantBy(table, slot);
+    const kind = isWrite(spec) ? 'write' : 'read';
+    const allowFollowerRead = this.client.allowFollowerRead && kind === 'read';
+    const expectedRange = expectedRangeOfSlot(table, slot);
     this.queue.add(table.groups[slot]!.groupId, {
       kind,
-      here,
-      group,
-      meant,
-      command: { sender: this, table, slot, row, argv, untilMs },
-      skipsHold: untilMs !== undefined,
+      allowFollowerRead,
+      body,
+      expectedRange,
+      command: { sender: this, table, slot, spec, argv, rerouteDeadlineMs },
+      skipsHold: rerouteDeadlineMs !== undefined,
       done,
     });
   }
 
   /** Runs the command again with the current topology. False: the table is gone or its slots are unchanged, so it was not run. */
-  private runAgain(table: TableInfo, request: Request, answer: OnReply): boolean {
-    const now = this.host.topology().tableById(table.tableId);
-    if (now === undefined || now.groups === table.groups) return false;
-    this.run(now, request, answer);
+  private rerouteIfChanged(table: TableInfo, request: Request, respond: OnReply): boolean {
+    const latest = this.deps.topology().tableById(table.tableId);
+    if (latest === undefined || latest.groups === table.groups) return false;
+    this.run(latest, request, respond);
     return true;
   }
 
   private runParts(
-    row: CommandRow,
+    spec: CommandSpec,
     plan: Plan & { kind: 'parts' },
     tableOf: (part: number) => TableInfo,
-    answer: OnReply,
+    respond: OnReply,
     restart: () => boolean = () => false,
   ): void {
-    const { random } = this.host.router.env;
-    const ask: SendPart = (at, argv, done) => this.route(tableOf(at), plan.parts[at]!.slot, row, argv, done);
-    runParts(row, plan, random, ask, answer, (at) => isByRange(tableOf(at)), restart);
+    const { random } = this.deps.router.env;
+    const sendPart: SendPart = (at, argv, done) =>
+      this.route(tableOf(at), plan.parts[at]!.slot, spec, argv, done);
+    scatterGather(spec, plan, random, sendPart, respond, (at) => isByRange(tableOf(at)), restart);
   }
 }
 
 /** Whether the table was made with one slot and was never split. A slot that got all keys by merges doesn't let a script see them as a whole. */
-function isUndivided({ slots, starts }: TableInfo): boolean {
+function wasNeverSplit({ slots, starts }: TableInfo): boolean {
   return slots === 1 && starts === undefined;
 }
 
 /** The script's key in ScriptRoads. Tables of one slot have separate entries, because a script rarely needs a unit there. */
-function nameOfRoad({ slots }: TableInfo, { argv }: Request): string {
+function routeCacheKey({ slots }: TableInfo, { argv }: Request): string {
   return `${slots === 1 ? 1 : 'n'}${argv[1]!.toString('latin1')}`;
 }
 
 /** Whether this is a SCRIPT or FUNCTION command that goes to all slots of the table. */
-function isWholeTable({ row }: Request): boolean {
-  return row.policy !== undefined;
+function targetsAllSlots({ spec }: Request): boolean {
+  return spec.policy !== undefined;
 }

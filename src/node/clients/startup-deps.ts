@@ -9,62 +9,68 @@
 import type { Topology } from '../../cluster/topology.js';
 import { CommandError } from '../../commands/core/command-spec.js';
 import type { Env } from '../../runtime/env.js';
-import type { Channels } from '../pubsub/pubsub.js';
+import type { PubSub } from '../pubsub/pubsub.js';
 import { LOADING } from '../routing/error-replies.js';
-import type { Leaders } from '../routing/leader-cache.js';
+import type { LeaderCache } from '../routing/leader-cache.js';
 import type { Router } from '../routing/router.js';
 import { TopologyView } from '../topology/topology-view.js';
-import { Access } from './auth/password-verifier.js';
+import { PasswordVerifier } from './auth/password-verifier.js';
 import { Users } from './auth/users.js';
-import type { SharedScripts } from './script-manager.js';
-import type { SessionHost } from './session.js';
-import type { ServingView } from './session-deps.js';
+import type { ScriptManager } from './script-manager.js';
+import type { SessionDeps } from './session.js';
+import type { NodeServices } from './session-deps.js';
 
-export class EarlyHost implements SessionHost {
-  readonly access = new Access();
+export class StartupSessionDeps implements SessionDeps {
+  readonly passwordVerifier = new PasswordVerifier();
   /** The real node, once its data is open. */
-  node: SessionHost | undefined;
-  private readonly kept: TopologyView;
-  private readonly keptUsers: Users;
+  node: SessionDeps | undefined;
+  private readonly storedTopology: TopologyView;
+  private readonly storedUsers: Users;
 
   constructor(
     private readonly env: Env,
-    readonly view: ServingView,
-    kept: Topology | undefined,
+    readonly view: NodeServices,
+    storedTopology: Topology | undefined,
     /** How many numbered databases there may be. */
     private readonly databaseCount: number,
   ) {
-    this.kept = kept === undefined ? TopologyView.empty : new TopologyView(kept);
-    this.keptUsers = new Users({ topology: () => this.kept, placement: undefined, view, router: undefined });
+    this.storedTopology =
+      storedTopology === undefined ? TopologyView.empty : new TopologyView(storedTopology);
+    this.storedUsers = new Users({
+      topology: () => this.storedTopology,
+      placement: undefined,
+      view,
+      router: undefined,
+    });
   }
 
   get isLoading(): boolean {
     return this.node === undefined;
   }
 
-  get databases(): SessionHost['databases'] {
+  get databases(): SessionDeps['databases'] {
     const open = (): Promise<void> => Promise.reject(new Error('the node is starting'));
     return this.node?.databases ?? { count: this.databaseCount, open };
   }
 
   get users(): Users {
-    return this.node?.users ?? this.keptUsers;
+    return this.node?.users ?? this.storedUsers;
   }
 
   get router(): Router {
-    return this.opened.router;
+    return this.loadedNode.router;
   }
 
-  get scripts(): SharedScripts {
-    return this.opened.scripts;
+  get scripts(): ScriptManager {
+    return this.loadedNode.scripts;
   }
 
-  get leaders(): Leaders {
-    return this.opened.leaders;
+  get leaders(): LeaderCache {
+    return this.loadedNode.leaders;
   }
 
-  get channels(): Channels {
-    return this.opened.channels;
+  get pubsub(): PubSub {
+    return this.loadedNode.pubsub;
   }
 
   get nodeId(): number {
@@ -72,19 +78,19 @@ export class EarlyHost implements SessionHost {
   }
 
   get incarnation(): string {
-    return this.opened.incarnation;
+    return this.loadedNode.incarnation;
   }
 
   topology(): TopologyView {
-    return this.node?.topology() ?? this.kept;
+    return this.node?.topology() ?? this.storedTopology;
   }
 
   members(groupId: number): readonly number[] {
-    return this.opened.members(groupId);
+    return this.loadedNode.members(groupId);
   }
 
   isReachable(nodeId: number): boolean {
-    return this.opened.isReachable(nodeId);
+    return this.loadedNode.isReachable(nodeId);
   }
 
   wallMs(): number {
@@ -96,7 +102,7 @@ export class EarlyHost implements SessionHost {
   }
 
   /** The real node. A command that needs it before it is open is answered LOADING, even one with the flag `loading`. */
-  private get opened(): SessionHost {
+  private get loadedNode(): SessionDeps {
     if (this.node === undefined) throw new CommandError(LOADING.text);
     return this.node;
   }

@@ -5,118 +5,118 @@
  * never caches a value that was already invalidated. Changes are reported by node/pubsub/tracking-table.ts.
  */
 
-import type { CommandRow } from '../../commands/core/command-spec.js';
+import type { CommandSpec } from '../../commands/core/command-spec.js';
 import { isRead, type Request } from '../../commands/core/command-table.js';
 import type { TrackingOptions, TrackingState, TrackingView } from '../../commands/server/session.js';
 import type { Connection } from '../../resp/connection.js';
 import { array, bulk, error, integer, NULL, OK, type Reply } from '../../resp/reply.js';
 import { hash14 } from '../../slot/model/hash-slot.js';
-import { keyOf, nameOf } from '../../slot/model/key-encoding.js';
+import { fromKeyName, toKeyName } from '../../slot/model/key-encoding.js';
 import { pushAll } from '../../util/lists.js';
-import type { Channels } from '../pubsub/pubsub.js';
+import type { PubSub } from '../pubsub/pubsub.js';
 import type { Subscriber } from '../pubsub/subscriptions.js';
-import { topicOf } from '../pubsub/topic.js';
-import type { CopyHolder } from '../pubsub/tracking-table.js';
+import { toTopic } from '../pubsub/topic.js';
+import type { TrackingClient } from '../pubsub/tracking-table.js';
 import type { SessionQueue } from '../routing/session-queue.js';
-import type { Clients } from './client-registry.js';
-import type { SessionHost } from './session-deps.js';
-import { nowOrLater } from './value-or-promise.js';
+import type { ClientRegistry } from './client-registry.js';
+import type { SessionDeps } from './session-deps.js';
+import { valueOrPromise } from './value-or-promise.js';
 
 const NO_SUCH_CLIENT = error('ERR The client ID you want redirect to does not exist');
 /** The channel on which a RESP2 client gets invalidations. */
 const CHANNEL = bulk('__redis__:invalidate');
 
-export interface TrackingHost extends Pick<SessionHost, 'nodeId'> {
-  readonly view: { readonly clients: Pick<Clients, 'find'> };
+export interface TrackingDeps extends Pick<SessionDeps, 'nodeId'> {
+  readonly view: { readonly clients: Pick<ClientRegistry, 'find'> };
 }
 
-export class Tracking implements TrackingView, CopyHolder, Subscriber {
+export class ClientTracking implements TrackingView, TrackingClient, Subscriber {
   state: TrackingState | undefined;
   /** The keys that the commands queued since MULTI will read. */
-  private queued: string[] | undefined;
+  private queuedKeys: string[] | undefined;
 
   constructor(
-    private readonly host: TrackingHost,
+    private readonly deps: TrackingDeps,
     private readonly connection: Pick<Connection, 'protocol' | 'push' | 'requestsInFlight'>,
-    private readonly queue: () => Pick<SessionQueue, 'name' | 'rememberReads' | 'whenAnswered'>,
-    private readonly channels: () => Channels,
+    private readonly queue: () => Pick<SessionQueue, 'name' | 'enableTracking' | 'afterPendingRequests'>,
+    private readonly pubsub: () => PubSub,
     /** Whether the connection's table is by range, where hashes don't show which keys share a slot. */
     private readonly isByRange: () => boolean,
   ) {}
 
-  turnOn(options: TrackingOptions): Reply | Promise<Reply> {
+  enable(options: TrackingOptions): Reply | Promise<Reply> {
     const { redirect, isBroadcast } = options;
-    if (redirect !== 0 && this.host.view.clients.find(redirect) === undefined) return NO_SUCH_CLIENT;
-    const channels = this.channels();
-    const known = this.state?.prefixes ?? [];
-    const isEverything = isBroadcast && known.length + options.prefixes.length === 0;
-    const fresh = isEverything ? [Buffer.alloc(0)] : options.prefixes;
-    const prefixes = [...known, ...fresh];
-    this.state = { ...options, prefixes, isNextExcepted: false, isRedirectBroken: false };
-    channels.copies.join(this);
-    return nowOrLater((done) => {
+    if (redirect !== 0 && this.deps.view.clients.find(redirect) === undefined) return NO_SUCH_CLIENT;
+    const pubsub = this.pubsub();
+    const oldPrefixes = this.state?.prefixes ?? [];
+    const tracksAllKeys = isBroadcast && oldPrefixes.length + options.prefixes.length === 0;
+    const newPrefixes = tracksAllKeys ? [Buffer.alloc(0)] : options.prefixes;
+    const prefixes = [...oldPrefixes, ...newPrefixes];
+    this.state = { ...options, prefixes, overridesNextRequest: false, isRedirectBroken: false };
+    pubsub.trackingTable.addClient(this);
+    return valueOrPromise((done) => {
       if (isBroadcast)
-        return channels.subscribe(
-          fresh.map((prefix) => topicOf('prefix', prefix)),
+        return pubsub.subscribe(
+          newPrefixes.map((prefix) => toTopic('prefix', prefix)),
           this,
           () => done(OK),
         );
       const queue = this.queue();
-      queue.whenAnswered(() => {
-        queue.rememberReads();
+      queue.afterPendingRequests(() => {
+        queue.enableTracking();
         done(OK);
       });
     });
   }
 
-  turnOff(): void {
+  disable(): void {
     const { state } = this;
     if (state === undefined) return;
     this.state = undefined;
-    this.queued = undefined;
-    this.channels().copies.leave(this);
-    const topics = state.prefixes.map((prefix) => topicOf('prefix', prefix));
-    if (topics.length > 0) this.channels().unsubscribe(topics, this);
+    this.queuedKeys = undefined;
+    this.pubsub().trackingTable.removeClient(this);
+    const topics = state.prefixes.map((prefix) => toTopic('prefix', prefix));
+    if (topics.length > 0) this.pubsub().unsubscribe(topics, this);
   }
 
-  exceptNext(): void {
-    if (this.state !== undefined) this.state = { ...this.state, isNextExcepted: true };
+  overrideNextRequest(): void {
+    if (this.state !== undefined) this.state = { ...this.state, overridesNextRequest: true };
   }
 
-  /** Records the keys that a request will read, before it runs. Rows marked `keepsCaching` don't come here. */
-  noteKeys({ row, keys }: Request): void {
+  /** Records the keys that a request will read, before it runs. Rows marked `keepsCachingFlag` don't come here. */
+  trackKeys({ spec, keys }: Request): void {
     const { state } = this;
     if (state === undefined || state.isBroadcast) return;
-    const isKept = state.isOptIn ? state.isNextExcepted : !state.isNextExcepted;
-    const own = (isRead(row) || row.group === 'scripting') && isKept ? keys.map(nameOf) : [];
-    const { inTransaction } = row;
-    if (inTransaction === 'begins') this.queued = [];
-    else if (this.queued !== undefined && inTransaction !== 'runs' && inTransaction !== 'drops')
-      pushAll(this.queued, own);
-    else this.read(row, inTransaction === 'runs' ? (this.queued ?? []) : own);
+    const isTracked = state.isOptIn ? state.overridesNextRequest : !state.overridesNextRequest;
+    const readKeys = (isRead(spec) || spec.group === 'scripting') && isTracked ? keys.map(toKeyName) : [];
+    const { transactionRole } = spec;
+    if (transactionRole === 'begins') this.queuedKeys = [];
+    else if (this.queuedKeys !== undefined && transactionRole !== 'runs' && transactionRole !== 'drops')
+      pushAll(this.queuedKeys, readKeys);
+    else this.recordReads(spec, transactionRole === 'runs' ? (this.queuedKeys ?? []) : readKeys);
   }
 
-  private read(row: CommandRow, names: readonly string[]): void {
-    this.queued = undefined;
-    if (this.state?.isNextExcepted) this.state = { ...this.state, isNextExcepted: false };
+  private recordReads(spec: CommandSpec, names: readonly string[]): void {
+    this.queuedKeys = undefined;
+    if (this.state?.overridesNextRequest) this.state = { ...this.state, overridesNextRequest: false };
     if (names.length === 0) return;
-    this.channels().copies.reading(this, names);
+    this.pubsub().trackingTable.trackReads(this, names);
     // Slots don't track what a unit reads, so keys that may lie in several slots are invalidated right after the reply.
-    if (row.policy?.request !== 'multi_shard' && !this.areTogether(names)) this.dropCopies(names);
+    if (spec.policy?.request !== 'multi_shard' && !this.shareSlot(names)) this.invalidate(names);
   }
 
   /** Whether the keys share a slot however the table is split. */
-  private areTogether(names: readonly string[]): boolean {
-    const places = this.isByRange() ? names : names.map((name) => hash14(keyOf(name)));
-    return places.every((place) => place === places[0]);
+  private shareSlot(names: readonly string[]): boolean {
+    const positions = this.isByRange() ? names : names.map((name) => hash14(fromKeyName(name)));
+    return positions.every((position) => position === positions[0]);
   }
 
   /** Tracking subscribes only to key prefixes, so it takes no published message. */
-  hear(): boolean {
+  onMessage(): boolean {
     return false;
   }
 
-  dropCopies(names: readonly string[] | undefined, writer = ''): void {
+  invalidate(names: readonly string[] | undefined, writer = ''): void {
     const { state, connection } = this;
     if (state === undefined || (state.isNoLoop && writer !== '' && writer === this.queue().name)) return;
     const keys = names === undefined ? NULL : array(names.map((name) => bulk(Buffer.from(name, 'latin1'))));
@@ -124,14 +124,14 @@ export class Tracking implements TrackingView, CopyHolder, Subscriber {
       if (connection.protocol === 3) connection.push(invalidation(keys), connection.requestsInFlight > 0);
       return;
     }
-    const other = this.host.view.clients.find(state.redirect);
-    if (other === undefined) return this.redirectIsBroken(state);
-    if (other.connection.protocol === 3) other.connection.push(invalidation(keys));
-    else if (other.channels.isListening)
-      other.connection.push({ kind: 'push', items: [bulk('message'), CHANNEL, keys] });
+    const target = this.deps.view.clients.find(state.redirect);
+    if (target === undefined) return this.reportBrokenRedirect(state);
+    if (target.connection.protocol === 3) target.connection.push(invalidation(keys));
+    else if (target.pubsub.isSubscribed)
+      target.connection.push({ kind: 'push', items: [bulk('message'), CHANNEL, keys] });
   }
 
-  private redirectIsBroken(state: TrackingState): void {
+  private reportBrokenRedirect(state: TrackingState): void {
     this.state = { ...state, isRedirectBroken: true };
     if (this.connection.protocol !== 3) return;
     this.connection.push({ kind: 'push', items: [bulk('tracking-redir-broken'), integer(state.redirect)] });

@@ -7,19 +7,24 @@
  */
 
 import type { TableInfo } from '../../cluster/topology.js';
-import type { Args, CommandRow, LocalRow } from '../../commands/core/command-spec.js';
+import type { Args, CommandSpec, LocalCommand } from '../../commands/core/command-spec.js';
 import { isLocal, isWrite, type Request } from '../../commands/core/command-table.js';
-import { withoutSecrets } from '../../commands/server/secrets.js';
+import { redactSecrets } from '../../commands/server/secrets.js';
 import { array, error, NULL_ARRAY, OK, type Reply, simple } from '../../resp/reply.js';
-import type { CommandGroup } from '../../slot/model/request-body.js';
-import { groupOfKey, meantByGroup } from '../../slot/model/table-layout.js';
+import type { CommandBatch } from '../../slot/model/request-body.js';
+import { expectedRangeOfGroup, groupIdOfKey } from '../../slot/model/table-layout.js';
 import { invariant } from '../../util/assert.js';
-import { grouped } from '../../util/group-by.js';
+import { groupBy } from '../../util/group-by.js';
 import type { Watched } from '../routing/dist-txn.js';
-import { CROSS_SLOT, replyTo } from '../routing/error-replies.js';
+import { CROSS_SLOT, outcomeToReply } from '../routing/error-replies.js';
 import type { RouteOutcome } from '../routing/route.js';
-import { type ScriptUserOf, sendUnit, type UnitCommand, type UnitHost } from '../routing/send-dist-txn.js';
-import { askSlots } from '../routing/send-to-slots.js';
+import {
+  type DistTxnCommand,
+  type ScriptUserOf,
+  type SendDistTxnDeps,
+  sendDistTxn,
+} from '../routing/send-dist-txn.js';
+import { sendToSlots } from '../routing/send-to-slots.js';
 import type { SessionQueue } from '../routing/session-queue.js';
 import { mayWrite } from './pause.js';
 
@@ -29,43 +34,43 @@ const TOO_LARGE = error('ERR the transaction is larger than what one log entry h
 /** Roughly the limit of one log entry. The exact limit is checked when the entry is proposed. */
 const QUEUED_BYTES_MAX = 67_108_864;
 /** Limits on the commands and words of a transaction that are handed to the slow log, which cuts them further. */
-const SHOWN_MAX = 32;
-const SHOWN_BYTES_MAX = 128;
+const SLOW_LOG_ITEMS_MAX = 32;
+const SLOW_LOG_ARG_BYTES_MAX = 128;
 
 /** Whether the command is queued after MULTI. The others, such as EXEC and WATCH, run at once. */
-export function isQueued({ inTransaction }: CommandRow): boolean {
-  return inTransaction === undefined || inTransaction === 'turns';
+export function isQueued({ transactionRole }: CommandSpec): boolean {
+  return transactionRole === undefined || transactionRole === 'turns';
 }
 
-export interface Queued {
+export interface QueuedTransaction {
   readonly requests: readonly Request[];
   /** The table of each request; may be undefined for a command that needs no keys. */
   readonly tables: readonly (TableInfo | undefined)[];
   /** The groups that have the transaction's keys, and SEVERAL if one command may need more than one slot. */
-  readonly groupIds: ReadonlySet<number | typeof SEVERAL>;
+  readonly groupIds: ReadonlySet<number | typeof MULTIPLE_SLOTS>;
   readonly watched: readonly Watched[];
 }
 
 /** Stands in for a group id when a command's keys may lie in several slots. */
-export const SEVERAL = 'several';
+export const MULTIPLE_SLOTS = 'several';
 
 export class Transaction {
   private requests: Request[] | undefined;
   private tables: (TableInfo | undefined)[] = [];
   /** The table chosen by the last queued SELECT. */
   selected: TableInfo | undefined;
-  groupIds = new Set<number | typeof SEVERAL>();
+  groupIds = new Set<number | typeof MULTIPLE_SLOTS>();
   private bytes = 0;
   private layoutAtMulti = 0;
   /** A command was refused after MULTI. */
-  private isSpoiled = false;
+  private isAborted = false;
   /** A WATCH was refused. */
-  private isUnguarded = false;
+  private watchFailed = false;
   watched: Watched[] = [];
 
-  /** `maySpread`: whether the transaction's keys may lie in several slots. `layout`: the topology's, which changes when keys may have moved. */
+  /** `allowsCrossSlot`: whether the transaction's keys may lie in several slots. `layout`: the topology's, which changes when keys may have moved. */
   constructor(
-    private readonly maySpread: () => boolean,
+    private readonly allowsCrossSlot: () => boolean,
     private readonly layout: () => number,
   ) {}
 
@@ -74,13 +79,13 @@ export class Transaction {
   }
 
   /** EXEC will need more than one slot, or may be sent to one that its keys have left since they were queued. */
-  get mayBeUnit(): boolean {
-    return isSpread(this) || this.layout() !== this.layoutAtMulti;
+  get mayBeCrossSlot(): boolean {
+    return isCrossSlot(this) || this.layout() !== this.layoutAtMulti;
   }
 
   /** Whether a queued command is one that the node answers itself. */
-  get endsHere(): boolean {
-    return this.requests?.some(({ row }) => isLocal(row)) === true;
+  get hasLocalCommands(): boolean {
+    return this.requests?.some(({ spec }) => isLocal(spec)) === true;
   }
 
   begin(): Reply {
@@ -91,7 +96,7 @@ export class Transaction {
   }
 
   /** Number of queued commands; undefined outside MULTI. */
-  get queued(): number | undefined {
+  get queuedCount(): number | undefined {
     return this.requests?.length;
   }
 
@@ -103,11 +108,13 @@ export class Transaction {
    * The arguments that the slow log shows for EXEC: its commands, since a transaction is timed as a whole. A transaction of a single
    * command is shown as that command.
    */
-  shown({ argv }: Request): Args {
+  slowLogArgs({ argv }: Request): Args {
     const { requests } = this;
     if (requests === undefined || requests.length === 0) return argv;
-    const lines = requests.slice(0, SHOWN_MAX).map((one) => withoutSecrets(one.row.name, one.argv));
-    return lines.length === 1 ? lines[0]! : [argv[0]!, ...lines.map(lineOf)];
+    const commands = requests
+      .slice(0, SLOW_LOG_ITEMS_MAX)
+      .map((one) => redactSecrets(one.spec.name, one.argv));
+    return commands.length === 1 ? commands[0]! : [argv[0]!, ...commands.map(joinArgs)];
   }
 
   /** Queues a SELECT. The following commands use this table, and so does the connection after EXEC. */
@@ -119,17 +126,17 @@ export class Transaction {
   /** Queues a command. `place`: the group of its keys, undefined if it has none, or the error that keeps it out of the transaction. */
   queue(
     request: Request,
-    place: number | typeof SEVERAL | Reply | undefined,
+    target: number | typeof MULTIPLE_SLOTS | Reply | undefined,
     table: TableInfo | undefined,
   ): Reply {
-    if (typeof place === 'object') return this.spoil(place);
-    const isElsewhere = place !== undefined && this.groupIds.size > 0 && !this.groupIds.has(place);
-    if (isElsewhere && !this.maySpread()) return this.spoil(CROSS_SLOT);
-    for (const word of request.argv) this.bytes += word.length;
-    if (this.bytes > QUEUED_BYTES_MAX) return this.spoil(TOO_LARGE);
-    if (place !== undefined) this.groupIds.add(place);
+    if (typeof target === 'object') return this.abortWith(target);
+    const isOtherSlot = target !== undefined && this.groupIds.size > 0 && !this.groupIds.has(target);
+    if (isOtherSlot && !this.allowsCrossSlot()) return this.abortWith(CROSS_SLOT);
+    for (const arg of request.argv) this.bytes += arg.length;
+    if (this.bytes > QUEUED_BYTES_MAX) return this.abortWith(TOO_LARGE);
+    if (target !== undefined) this.groupIds.add(target);
     invariant(this.requests !== undefined, 'a command was queued outside a transaction', {
-      name: request.row.name,
+      name: request.spec.name,
     });
     this.requests.push(request);
     this.tables.push(table);
@@ -137,44 +144,44 @@ export class Transaction {
   }
 
   /** Notes a refused command, so that EXEC aborts if it came after MULTI or was a WATCH. `row` is undefined for an unknown command. */
-  refused(row: CommandRow | undefined): void {
-    if (this.isOpen) this.isSpoiled = true;
-    else if (row?.inTransaction === 'guards') this.isUnguarded = true;
+  noteRejection(spec: CommandSpec | undefined): void {
+    if (this.isOpen) this.isAborted = true;
+    else if (spec?.transactionRole === 'guards') this.watchFailed = true;
   }
 
   /** WATCH: gets a token from each slot that has some of the keys. */
-  async watchKeys({ row, argv, keys }: Request, table: TableInfo, queue: SessionQueue): Promise<Reply> {
+  async watchKeys({ spec, argv, keys }: Request, table: TableInfo, queue: SessionQueue): Promise<Reply> {
     if (this.isOpen) return error('ERR WATCH inside MULTI is not allowed');
-    const answers = await askSlots(queue, table, 'read', (now) =>
-      [...grouped(keys, (key) => groupOfKey(now, key))].map(([groupId, own]) => ({
+    const results = await sendToSlots(queue, table, 'read', (latest) =>
+      [...groupBy(keys, (key) => groupIdOfKey(latest, key))].map(([groupId, slotKeys]) => ({
         groupId,
-        argv: [argv[0]!, ...own],
+        argv: [argv[0]!, ...slotKeys],
       })),
     );
-    let refusal: Reply | undefined;
-    for (const { groupId, argv: asked, outcome } of answers) {
-      const reply = replyTo(outcome);
-      if (reply.kind !== 'bulk') refusal ??= reply;
-      else this.watched.push({ groupId, token: reply.bytes.toString('latin1'), keys: asked.slice(1) });
+    let rejection: Reply | undefined;
+    for (const { groupId, argv: sentArgs, outcome } of results) {
+      const reply = outcomeToReply(outcome);
+      if (reply.kind !== 'bulk') rejection ??= reply;
+      else this.watched.push({ groupId, token: reply.bytes.toString('latin1'), keys: sentArgs.slice(1) });
     }
-    if (refusal !== undefined) this.refused(row);
-    return refusal ?? OK;
+    if (rejection !== undefined) this.noteRejection(spec);
+    return rejection ?? OK;
   }
 
   unwatch(): Reply {
     this.watched = [];
-    this.isUnguarded = false;
+    this.watchFailed = false;
     return OK;
   }
 
   /** Ends the transaction for EXEC, and returns what to run or the error to answer. */
-  take(): Queued | Reply {
-    const { requests, tables, groupIds, isSpoiled, isUnguarded, watched } = this;
+  takeForExec(): QueuedTransaction | Reply {
+    const { requests, tables, groupIds, isAborted, watchFailed, watched } = this;
     // As in Redis, the watched keys stay watched after this error, and after that of DISCARD.
     if (requests === undefined) return error('ERR EXEC without MULTI');
     this.end();
-    if (isSpread({ groupIds, watched }) && !this.maySpread()) return CROSS_SLOT;
-    return isSpoiled || isUnguarded ? ABORTED : { requests, tables, groupIds, watched };
+    if (isCrossSlot({ groupIds, watched }) && !this.allowsCrossSlot()) return CROSS_SLOT;
+    return isAborted || watchFailed ? ABORTED : { requests, tables, groupIds, watched };
   }
 
   discard(): Reply {
@@ -189,78 +196,93 @@ export class Transaction {
     this.selected = undefined;
     this.groupIds = new Set();
     this.bytes = 0;
-    this.isSpoiled = false;
+    this.isAborted = false;
     this.unwatch();
   }
 
-  private spoil(why: Reply): Reply {
-    this.isSpoiled = true;
-    return why;
+  private abortWith(errorReply: Reply): Reply {
+    this.isAborted = true;
+    return errorReply;
   }
 }
 
-function lineOf(argv: Args): Buffer {
-  const words = argv.slice(0, SHOWN_MAX).map((word) => word.toString('latin1', 0, SHOWN_BYTES_MAX));
-  return Buffer.from(words.join(' '), 'latin1');
+function joinArgs(argv: Args): Buffer {
+  const args = argv
+    .slice(0, SLOW_LOG_ITEMS_MAX)
+    .map((arg) => arg.toString('latin1', 0, SLOW_LOG_ARG_BYTES_MAX));
+  return Buffer.from(args.join(' '), 'latin1');
 }
 
-function isSpread({ groupIds, watched }: Pick<Queued, 'groupIds' | 'watched'>): boolean {
-  return groupIds.has(SEVERAL) || new Set([...groupIds, ...watched.map(({ groupId }) => groupId)]).size > 1;
+function isCrossSlot({ groupIds, watched }: Pick<QueuedTransaction, 'groupIds' | 'watched'>): boolean {
+  return (
+    groupIds.has(MULTIPLE_SLOTS) || new Set([...groupIds, ...watched.map(({ groupId }) => groupId)]).size > 1
+  );
 }
 
 /** Runs all commands on keys atomically, then the local ones. The replies are in the order of the commands. */
-export async function runQueued(
-  host: UnitHost,
-  queued: Queued,
+export async function execTransaction(
+  deps: SendDistTxnDeps,
+  queued: QueuedTransaction,
   queue: SessionQueue,
-  runLocal: (row: LocalRow, argv: Args) => Reply | Promise<Reply>,
+  runLocal: (spec: LocalCommand, argv: Args) => Reply | Promise<Reply>,
   scriptUser: ScriptUserOf,
 ): Promise<Reply> {
   const { requests, tables, watched } = queued;
-  const onKeys = requests.flatMap((request, i): UnitCommand[] => {
+  const keyCommands = requests.flatMap((request, i): DistTxnCommand[] => {
     const table = tables[i];
-    return isLocal(request.row) || table === undefined ? [] : [{ request, table }];
+    return isLocal(request.spec) || table === undefined ? [] : [{ request, table }];
   });
   let replies: readonly Reply[] = [];
-  if (onKeys.length + watched.length > 0) {
-    const outcome = isSpread(queued)
-      ? await sendUnit(host, queue, onKeys, scriptUser, watched)
-      : await routeQueued(host, queued, onKeys, queue, scriptUser);
-    if (outcome.kind === 'refused' && outcome.why === 'touched') return NULL_ARRAY;
-    if (outcome.kind !== 'done') return replyTo(outcome);
+  if (keyCommands.length + watched.length > 0) {
+    const outcome = isCrossSlot(queued)
+      ? await sendDistTxn(deps, queue, keyCommands, scriptUser, watched)
+      : await sendToSingleSlot(deps, queued, keyCommands, queue, scriptUser);
+    if (outcome.kind === 'refused' && outcome.reason === 'touched') return NULL_ARRAY;
+    if (outcome.kind !== 'done') return outcomeToReply(outcome);
     replies = outcome.replies;
     // One error stands for the whole transaction.
-    if (replies.length < onKeys.length) return replies[0]!;
+    if (replies.length < keyCommands.length) return replies[0]!;
   }
   const next = replies.values();
-  const all: Reply[] = [];
-  for (const { row, argv } of requests) {
-    all.push(isLocal(row) ? await runLocal(row, argv) : next.next().value!);
+  const allReplies: Reply[] = [];
+  for (const { spec, argv } of requests) {
+    allReplies.push(isLocal(spec) ? await runLocal(spec, argv) : next.next().value!);
   }
-  return array(all);
+  return array(allReplies);
 }
 
 /** Sends the transaction to its one slot. If a split or merge has changed that slot, it runs as a unit. */
-function routeQueued(
-  host: UnitHost,
-  { groupIds, watched }: Queued,
-  onKeys: readonly UnitCommand[],
+function sendToSingleSlot(
+  deps: SendDistTxnDeps,
+  { groupIds, watched }: QueuedTransaction,
+  keyCommands: readonly DistTxnCommand[],
   queue: SessionQueue,
   scriptUser: ScriptUserOf,
 ): Promise<RouteOutcome> {
   const [groupId] = [...groupIds, ...watched.map((one) => one.groupId)] as number[];
-  const users = onKeys.map(({ request }) => scriptUser(request.row));
+  const users = keyCommands.map(({ request }) => scriptUser(request.spec));
   // Watched keys are checked in the log's order, so a transaction with WATCH is a write even if it only reads.
-  const kind = watched.length > 0 || onKeys.some(({ request }) => isWrite(request.row)) ? 'write' : 'read';
-  const group: CommandGroup = {
+  const kind =
+    watched.length > 0 || keyCommands.some(({ request }) => isWrite(request.spec)) ? 'write' : 'read';
+  const body: CommandBatch = {
     kind: 'atomic',
-    commands: onKeys.map(({ request }) => request.argv),
+    commands: keyCommands.map(({ request }) => request.argv),
     ...(users.some((user) => user !== undefined) && { users }),
     ...(watched.length > 0 && { watched }),
   };
-  const [asked] = onKeys;
+  const [firstCommand] = keyCommands;
   // Use the table as it was when the first command was queued: with a newer layout, a FLUSHDB or DBSIZE could miss the keys that a split took.
-  const meant = asked && meantByGroup(asked.table, groupId!);
-  const asUnit = (): Promise<RouteOutcome> => sendUnit(host, queue.pastHold, onKeys, scriptUser, watched);
-  return new Promise((done) => queue.execute(groupId!, { kind, here: false, group, meant, asUnit, done }));
+  const expectedRange = firstCommand && expectedRangeOfGroup(firstCommand.table, groupId!);
+  const asDistTxn = (): Promise<RouteOutcome> =>
+    sendDistTxn(deps, queue.bypassHold, keyCommands, scriptUser, watched);
+  return new Promise((done) =>
+    queue.execute(groupId!, {
+      kind,
+      allowFollowerRead: false,
+      body,
+      expectedRange,
+      retryAsDistTxn: asDistTxn,
+      done,
+    }),
+  );
 }

@@ -5,24 +5,24 @@ import type { Env } from '../../runtime/env.js';
 import { memoryLimits } from '../../runtime/memory-limit.js';
 import { MIB, type NodeConfig } from './config.js';
 import { NODE_BYTES_MIN, nodeMemoryBytes } from './memory-defaults.js';
-import { heapBytesLacking } from './memory-limits.js';
+import { heapShortfallBytes } from './memory-limits.js';
 
-export function warnOfSettings(config: NodeConfig, env: Env): void {
+export function logConfigWarnings(config: NodeConfig, env: Env): void {
   const limits = memoryLimits();
   const memoryBytes = nodeMemoryBytes(limits, config.memoryPercent);
   env.log.info('memory budget', { memoryBytes, heapBytes: limits.heapBytes, poolBytes: config.poolBytes });
-  warnOfLowMemory(config, memoryBytes, env);
-  warnOfSmallHeap(config, limits.heapBytes, memoryBytes, env);
-  warnOfAddress(config, env);
+  warnIfMemoryLow(config, memoryBytes, env);
+  warnIfHeapTooSmall(config, limits.heapBytes, memoryBytes, env);
+  warnIfWildcardAdvertised(config, env);
 }
 
 /** Warns of an advertised wildcard address: nodes on this machine can connect to it, but those elsewhere would reach their own machine. */
-function warnOfAddress({ advertiseHost, host }: NodeConfig, env: Env): void {
+function warnIfWildcardAdvertised({ advertiseHost, host }: NodeConfig, env: Env): void {
   if (advertiseHost !== undefined || !isWildcard(host)) return;
   env.log.warn('no other machine can reach this node: advertise-host is missing', { host });
 }
 
-function warnOfLowMemory({ poolBytes }: NodeConfig, memoryBytes: number, env: Env): void {
+function warnIfMemoryLow({ poolBytes }: NodeConfig, memoryBytes: number, env: Env): void {
   // A full pool takes about twice its size, with the dirty data and the garbage between two collections.
   const neededBytes = Math.max(NODE_BYTES_MIN, 2 * poolBytes);
   if (memoryBytes >= neededBytes) return;
@@ -34,12 +34,12 @@ function warnOfLowMemory({ poolBytes }: NodeConfig, memoryBytes: number, env: En
   });
 }
 
-function warnOfSmallHeap(config: NodeConfig, limitBytes: number, memoryBytes: number, env: Env): void {
-  const lackingBytes = heapBytesLacking(config, limitBytes, memoryBytes);
-  if (lackingBytes === 0) return;
+function warnIfHeapTooSmall(config: NodeConfig, limitBytes: number, memoryBytes: number, env: Env): void {
+  const shortfallBytes = heapShortfallBytes(config, limitBytes, memoryBytes);
+  if (shortfallBytes === 0) return;
   env.log.warn('the heap is too small for the pool: V8 ends the process when it is full', {
     poolBytes: config.poolBytes,
     heapBytesMax: limitBytes,
-    remedy: `a smaller pool-bytes, or NODE_OPTIONS=--max-old-space-size=${Math.ceil((limitBytes + lackingBytes) / MIB)}`,
+    remedy: `a smaller pool-bytes, or NODE_OPTIONS=--max-old-space-size=${Math.ceil((limitBytes + shortfallBytes) / MIB)}`,
   });
 }

@@ -6,18 +6,18 @@ import { DATABASES_MAX } from '../../cluster/databases.js';
 import { managerSettings } from '../../cluster/manager-settings.js';
 import { DEFAULT_CONNECTION_LIMITS, DEFAULT_PARSER_LIMITS } from '../../resp/limits.js';
 import { boundedDefaults } from '../../runtime/config.js';
-import { ADDRESS, HOST } from '../../runtime/config-parsing.js';
+import { ADDRESS_PATTERN, HOST_PATTERN } from '../../runtime/config-parsing.js';
 import { memoryLimits } from '../../runtime/memory-limit.js';
-import { type CheckpointSettings, CLEARED_STEPS_MAX } from '../../slot/checkpoint/checkpointer.js';
+import { type CheckpointSettings, GC_STEPS_MAX } from '../../slot/checkpoint/checkpointer.js';
 import { SNAPSHOT_CHUNK_BYTES_MAX } from '../../slot/snapshot/codec.js';
 import { memoryDefaults } from './memory-defaults.js';
 import type { NodeSettings } from './settings.js';
 
 const port = z.int().min(0).max(65535);
 export const MIB = 1 << 20;
-const bytes = (least: number, fallback: number) =>
-  z.int().min(least).default(fallback).meta({ unit: 'bytes' });
-const ms = (least: number, fallback: number) => z.int().min(least).max(3_600_000).default(fallback);
+const bytes = (min: number, defaultValue: number) =>
+  z.int().min(min).default(defaultValue).meta({ unit: 'bytes' });
+const ms = (min: number, defaultValue: number) => z.int().min(min).max(3_600_000).default(defaultValue);
 
 export const nodeConfigSchema = z.object({
   name: z.string().min(1).max(64).default('node-1').describe('what operators call this node'),
@@ -28,12 +28,12 @@ export const nodeConfigSchema = z.object({
     .describe('folder for the binlog, the engine, the log and the pid file'),
   host: z
     .string()
-    .regex(HOST, 'a name or an address, without a port')
+    .regex(HOST_PATTERN, 'a name or an address, without a port')
     .default('127.0.0.1')
     .describe('address to listen on'),
   advertiseHost: z
     .string()
-    .regex(HOST, 'a name or an address, without a port')
+    .regex(HOST_PATTERN, 'a name or an address, without a port')
     .optional()
     .describe('host where clients and peers reach this node (default host)'),
   port: port.default(9221).describe('RESP port: any node takes any key'),
@@ -50,7 +50,7 @@ export const nodeConfigSchema = z.object({
     .default('')
     .describe('the machine it runs on, if others do too: two replicas of a slot never share one'),
   pm: z
-    .array(z.string().regex(ADDRESS, 'host:port'))
+    .array(z.string().regex(ADDRESS_PATTERN, 'host:port'))
     .min(1)
     .default(['127.0.0.1:9300'])
     .describe('host:port of each placement manager; where nodes carry it, of some of them'),
@@ -265,7 +265,7 @@ boundedDefaults.add(nodeConfigSchema, {
 export type NodeConfig = z.output<typeof nodeConfigSchema>;
 
 /** Share taken off the lease because clocks run at different speeds. */
-const LEASE_MARGIN_SHARE = 0.2;
+const LEASE_MARGIN_FRACTION = 0.2;
 const TICK_MS = 20;
 const NODE_HEARTBEAT_MS = 300;
 const VERIFY_STEP_BYTES = 128 * 1024;
@@ -273,27 +273,27 @@ const VERIFY_STEP_BYTES = 128 * 1024;
 const CAMPAIGN_STAGGER_MS = 150;
 
 /** The limit on dirty data. It takes memory in addition to the pool, so a small pool lowers it. */
-export function dirtyBytesBound(config: Pick<NodeConfig, 'dirtyBytesMax' | 'poolBytes'>): number {
+export function dirtyBytesLimit(config: Pick<NodeConfig, 'dirtyBytesMax' | 'poolBytes'>): number {
   return Math.min(config.dirtyBytesMax, config.poolBytes / 2);
 }
 
 /** The limit on log entries in memory. A small pool lowers it: followers can also be served from the binlog. */
-export function logMemoryBytesBound(config: Pick<NodeConfig, 'logMemoryBytesMax' | 'poolBytes'>): number {
+export function logMemoryBytesLimit(config: Pick<NodeConfig, 'logMemoryBytesMax' | 'poolBytes'>): number {
   return Math.min(config.logMemoryBytesMax, Math.max(4 * MIB, config.poolBytes / 64));
 }
 
-function checkpointSettingsOf(config: NodeConfig): CheckpointSettings {
+function toCheckpointSettings(config: NodeConfig): CheckpointSettings {
   const { checkpointIntervalMs, checkpointBytesMax } = config;
   const dirtyBytesTarget = Math.min(config.dirtyBytesTarget, config.poolBytes / 4);
   return {
     ...{ checkpointIntervalMs, checkpointBytesMax, dirtyBytesTarget },
     slotDirtyBytesMax: Math.max(checkpointBytesMax, dirtyBytesTarget),
-    dirtyBytesMax: dirtyBytesBound(config),
-    clearingRestMs: checkpointIntervalMs / CLEARED_STEPS_MAX / 2,
+    dirtyBytesMax: dirtyBytesLimit(config),
+    gcPauseMs: checkpointIntervalMs / GC_STEPS_MAX / 2,
   };
 }
 
-export function settingsOf(config: NodeConfig): NodeSettings {
+export function toNodeSettings(config: NodeConfig): NodeSettings {
   return {
     tickMs: TICK_MS,
     nodeHeartbeat: { heartbeatMs: NODE_HEARTBEAT_MS, peerSilenceMs: config.peerSilenceMs },
@@ -301,7 +301,7 @@ export function settingsOf(config: NodeConfig): NodeSettings {
     ...{ databases: config.databases, drainTimeoutMs: config.drainTimeoutMs },
     router: { requestTimeoutMs: config.requestTimeoutMs, noLeaderTimeoutMs: config.noLeaderTimeoutMs },
     slot: {
-      raft: raftSettingsOf(config),
+      raft: toRaftSettings(config),
       entryBytesTarget: config.entryBytesTarget,
       outstandingRequestsMax: config.outstandingRequestsMax,
       requestTimeoutMs: config.requestTimeoutMs,
@@ -326,7 +326,7 @@ export function settingsOf(config: NodeConfig): NodeSettings {
       intervalMs: config.verifyIntervalSeconds * 1000,
       stepBytes: VERIFY_STEP_BYTES,
     },
-    checkpoint: checkpointSettingsOf(config),
+    checkpoint: toCheckpointSettings(config),
     binlog: {
       segmentBytes: config.segmentBytes,
       binlogBytesMax: config.binlogBytesMax,
@@ -340,17 +340,17 @@ export function settingsOf(config: NodeConfig): NodeSettings {
   };
 }
 
-function raftSettingsOf(config: NodeConfig): NodeSettings['slot']['raft'] {
+function toRaftSettings(config: NodeConfig): NodeSettings['slot']['raft'] {
   return {
     electionTimeoutMs: config.electionTimeoutMs,
     heartbeatMs: config.heartbeatMs,
     leaseMs: config.leaseMs,
-    leaseMarginMs: config.leaseMs * LEASE_MARGIN_SHARE,
+    leaseMarginMs: config.leaseMs * LEASE_MARGIN_FRACTION,
     appendBytesMax: 256 * 1024,
     inflightBytesMax: config.inflightBytesMax,
     proposalBytesMax: config.proposalBytesMax,
     uncommittedBytesMax: config.uncommittedBytesMax,
-    memoryBytesMax: logMemoryBytesBound(config),
+    memoryBytesMax: logMemoryBytesLimit(config),
     reads: config.reads,
     // The heartbeat interval, since heartbeats carry the commit index at no extra cost.
     commitNoticeMs: config.heartbeatMs,

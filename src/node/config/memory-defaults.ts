@@ -15,7 +15,7 @@ const BYTES_PER_POOL_BYTE = 4;
 /** Heap bytes for each byte of the pool: the pool itself and the dirty data. */
 const HEAP_BYTES_PER_POOL_BYTE = 1.5;
 const POOL_BYTES_MIN = 16 * MIB;
-const HEAP_REST_BYTES_MAX = 512 * MIB;
+const HEAP_OVERHEAD_BYTES_MAX = 512 * MIB;
 /** Memory that the node may use for each key in the table of CLIENT TRACKING, which takes about a sixteenth of this. */
 const BYTES_PER_TRACKED_KEY = 4096;
 
@@ -28,20 +28,20 @@ export function nodeMemoryBytes({ totalBytes }: MemoryLimits, percent = 100): nu
 }
 
 /** The heap that a node needs in addition to records and pages. */
-export function heapRestBytes(memoryBytes: number): number {
-  return Math.min(HEAP_REST_BYTES_MAX, memoryBytes / 8);
+export function heapOverheadBytes(memoryBytes: number): number {
+  return Math.min(HEAP_OVERHEAD_BYTES_MAX, memoryBytes / 8);
 }
 
 /** Upper bounds for the defaults of the settings that take memory. */
 export function memoryDefaults(limits: MemoryLimits, percent?: number) {
   const memoryBytes = nodeMemoryBytes(limits, percent);
   const fitsMemory = (memoryBytes - FIXED_BYTES) / BYTES_PER_POOL_BYTE;
-  const fitsHeap = (limits.heapBytes - heapRestBytes(memoryBytes)) / HEAP_BYTES_PER_POOL_BYTE;
+  const fitsHeap = (limits.heapBytes - heapOverheadBytes(memoryBytes)) / HEAP_BYTES_PER_POOL_BYTE;
   return {
-    poolBytes: Math.max(POOL_BYTES_MIN, wholeMebibytes(Math.min(fitsMemory, fitsHeap))),
-    uncommittedBytesMax: shareOf(memoryBytes, 16),
-    clientOutputBufferMax: shareOf(memoryBytes, 4),
-    subscriberOutputBufferMax: shareOf(memoryBytes, 32),
+    poolBytes: Math.max(POOL_BYTES_MIN, roundDownToMebibytes(Math.min(fitsMemory, fitsHeap))),
+    uncommittedBytesMax: memoryFraction(memoryBytes, 16),
+    clientOutputBufferMax: memoryFraction(memoryBytes, 4),
+    subscriberOutputBufferMax: memoryFraction(memoryBytes, 32),
     trackingTableMaxKeys: Math.ceil(memoryBytes / BYTES_PER_TRACKED_KEY),
   };
 }
@@ -50,18 +50,18 @@ export function memoryDefaults(limits: MemoryLimits, percent?: number) {
 export function queueBytesMax(memoryBytes: number) {
   return {
     /** Unsent bytes of one stream to one peer. */
-    peerStream: shareOf(memoryBytes, 16),
+    peerStream: memoryFraction(memoryBytes, 16),
     /** Forwarded requests of one peer that wait for their turn. */
-    peerRequests: shareOf(memoryBytes, 8),
+    peerRequests: memoryFraction(memoryBytes, 8),
     /** Replies that all clients of a port together have not read. */
-    unreadReplies: shareOf(memoryBytes, 4),
+    unreadReplies: memoryFraction(memoryBytes, 4),
   };
 }
 
-function shareOf(memoryBytes: number, parts: number): number {
-  return wholeMebibytes(Math.max(memoryBytes, NODE_BYTES_MIN) / parts);
+function memoryFraction(memoryBytes: number, divisor: number): number {
+  return roundDownToMebibytes(Math.max(memoryBytes, NODE_BYTES_MIN) / divisor);
 }
 
-function wholeMebibytes(bytes: number): number {
+function roundDownToMebibytes(bytes: number): number {
   return Math.floor(bytes / MIB) * MIB;
 }

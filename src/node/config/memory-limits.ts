@@ -2,8 +2,8 @@
  * Limits that keep a node's memory near the size of its pool, in addition to the pool's own limit: measured in docs/performance.md.
  */
 import { defaultLimits, type TransportLimits } from '../../rpc/transport/limits.js';
-import { dirtyBytesBound, MIB, type NodeConfig } from './config.js';
-import { heapRestBytes } from './memory-defaults.js';
+import { dirtyBytesLimit, MIB, type NodeConfig } from './config.js';
+import { heapOverheadBytes } from './memory-defaults.js';
 
 /** Memory for the index and filter of one open LevelDB table file, if its rows are small. */
 const TABLE_MEMORY_BYTES = 128 * 1024;
@@ -31,7 +31,7 @@ export function writeBufferBytes(poolBytes: number): number {
 const SMALL_FILES_BYTES = 16 * MIB;
 
 /** Disk space that opening the engine may need: two full memtables, and some small files. */
-export function openingBytes(poolBytes: number): number {
+export function engineOpenDiskBytes(poolBytes: number): number {
   return 2 * writeBufferBytes(poolBytes) + SMALL_FILES_BYTES;
 }
 
@@ -39,13 +39,13 @@ export function openingBytes(poolBytes: number): number {
  * The bytes that V8's heap limit lacks for the pool; 0 if it is enough. All but large records and pages lie in the heap, and V8 ends a process
  * whose heap is full.
  */
-export function heapBytesLacking(
+export function heapShortfallBytes(
   config: Pick<NodeConfig, 'dirtyBytesMax' | 'poolBytes'>,
   limitBytes: number,
   memoryBytes = Number.POSITIVE_INFINITY,
 ): number {
-  const wantedBytes = config.poolBytes + dirtyBytesBound(config) + heapRestBytes(memoryBytes);
-  return Math.max(0, wantedBytes - limitBytes);
+  const requiredBytes = config.poolBytes + dirtyBytesLimit(config) + heapOverheadBytes(memoryBytes);
+  return Math.max(0, requiredBytes - limitBytes);
 }
 
 /** The transport's limits, with its large queues reduced to `streamBytesMax`. */

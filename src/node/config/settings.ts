@@ -14,7 +14,7 @@ export interface NodeSettings {
   readonly checkpoint: CheckpointSettings;
   readonly snapshot: SnapshotSettings;
   readonly verify: VerifySettings;
-  readonly binlog: Omit<BinlogOptions, 'onPinned' | 'nextTurn'>;
+  readonly binlog: Omit<BinlogOptions, 'onPinned' | 'yieldToEventLoop'>;
   readonly connection: ConnectionLimits;
   /** Number of databases that SELECT may open by number. */
   readonly databases: number;

@@ -10,30 +10,30 @@
 import type { Mismatch, Pass, PassRequest } from '../../cluster/consistency.js';
 import { CONSISTENCY_CHECK_LEVEL } from '../../cluster/features.js';
 import type { MemberId } from '../../raft/message.js';
-import type { Lane, NodeId } from '../../rpc/transport/transport.js';
-import { textOf } from '../../slot/model/position.js';
-import { nodeOf } from '../../slot/model/replica-descriptor.js';
+import type { NodeId, StreamKind } from '../../rpc/transport/transport.js';
+import { formatInterval } from '../../slot/model/position.js';
+import { nodeIdOf } from '../../slot/model/replica-descriptor.js';
 import type { NodeSlot } from '../node-slot.js';
 import type { CheckerDeps } from './deps.js';
 import type { RangeDigest } from './digest.js';
-import { Findings, mismatchOf } from './findings.js';
+import { Findings, toMismatch } from './findings.js';
 import { LocalDigests } from './local-digests.js';
 import {
-  type Answer,
   type CheckMessage,
+  type DigestReply,
   decodeCheckMessage,
   encodeCheckMessage,
   isCheckMessage,
 } from './messages.js';
 import { Round } from './round.js';
 import { Schedule } from './schedule.js';
-import { type Finding, judge } from './verdict.js';
+import { compareDigests, type Finding } from './verdict.js';
 
 /** How often a step is repeated for a replica that skipped it. After that the pass continues without that replica. */
 const RETRIES_MAX = 20;
 /** How long one request of `talus verify` keeps taking steps before it reports its progress. */
 const REQUEST_MS = 500;
-const ABSENT: Answer = { kind: 'absent' };
+const ABSENT: DigestReply = { kind: 'absent' };
 
 export class ConsistencyChecker {
   readonly digests: LocalDigests;
@@ -69,10 +69,14 @@ export class ConsistencyChecker {
     const { env, replicas } = this.deps;
     const slot = replicas.get(groupId);
     if (slot === undefined) return undefined;
-    const { own, order } = slot.state;
+    const { ownership: ownRecords, order } = slot.state;
     const untilMs = env.monotonicMs() + REQUEST_MS;
     let latest: Pass | undefined;
-    while (!latest?.isDone && env.monotonicMs() < untilMs && textOf(own.all ?? order.whole) === keysOf) {
+    while (
+      !latest?.isDone &&
+      env.monotonicMs() < untilMs &&
+      formatInterval(ownRecords.currentInterval ?? order.tableInterval) === keysOf
+    ) {
       const next = await this.step(slot, latest ?? pass);
       if (next === undefined) break;
       latest = next;
@@ -81,8 +85,8 @@ export class ConsistencyChecker {
   }
 
   /** Handles a peer's message. Returns false if it is not one of the check's. */
-  received(from: NodeId, lane: Lane, bytes: Buffer): boolean {
-    if ((lane !== 'request' && lane !== 'reply') || !isCheckMessage(bytes)) return false;
+  onMessage(from: NodeId, stream: StreamKind, bytes: Buffer): boolean {
+    if ((stream !== 'request' && stream !== 'reply') || !isCheckMessage(bytes)) return false;
     this.handle(from, decodeCheckMessage(bytes));
     return true;
   }
@@ -92,14 +96,14 @@ export class ConsistencyChecker {
     const slot = this.deps.replicas.get(groupId);
     if (message.kind === 'ask') {
       const { memberId } = message;
-      const reply = (answer: Answer): void =>
-        void this.send(from, 'reply', { kind: 'answer', groupId, index, term, memberId, answer });
-      if (slot?.descriptor.memberId !== memberId || this.findings.isQuarantined(slot)) reply(ABSENT);
-      else this.digests.ask(slot, message, reply);
+      const sendReply = (result: DigestReply): void =>
+        void this.send(from, 'reply', { kind: 'answer', groupId, index, term, memberId, result });
+      if (slot?.descriptor.memberId !== memberId || this.findings.isQuarantined(slot)) sendReply(ABSENT);
+      else this.digests.request(slot, message, sendReply);
     } else if (message.kind === 'answer') {
       const round = this.rounds.get(groupId);
       if (round?.entry.index === index && round.entry.term === term)
-        round.add(message.memberId, message.answer);
+        round.add(message.memberId, message.result);
     } else if (slot?.raft.term === term) {
       // A deposed leader's order is ignored: its successor may be counting on this replica for a majority.
       if (message.kind === 'finding') this.findings.add(slot, message.finding);
@@ -111,16 +115,16 @@ export class ConsistencyChecker {
   private async step(slot: NodeSlot, pass: Pass): Promise<Pass | undefined> {
     const { groupId, memberId } = slot.descriptor;
     while (this.rounds.has(groupId)) await this.rounds.get(groupId)!.ended;
-    if (!this.mayCheck(slot)) return undefined;
+    if (!this.canCheck(slot)) return undefined;
     const { stepBytes } = this.deps.node.settings.verify;
     const from = { row: pass.row, page: pass.page };
-    if (!slot.serving.proposals.proposeOwn({ kind: 'digest', from, bytes: stepBytes })) return undefined;
-    slot.raft.hurry();
+    if (!slot.serving.proposals.proposeInternal({ kind: 'digest', from, bytes: stepBytes })) return undefined;
+    slot.raft.flushAppends();
     slot.wake();
     const round = this.startRound(slot, pass);
-    let own: RangeDigest | undefined;
-    this.digests.ask(slot, round.entry, (result) => {
-      if (result.kind === 'digest') own = result;
+    let ownDigest: RangeDigest | undefined;
+    this.digests.request(slot, round.entry, (result) => {
+      if (result.kind === 'digest') ownDigest = result;
       round.add(memberId, result);
       // Followers of an idle slot would otherwise learn of the commit only with the next heartbeat.
       slot.raft.announceCommit();
@@ -128,18 +132,18 @@ export class ConsistencyChecker {
     });
     await round.ended;
     this.rounds.delete(groupId);
-    if (!this.mayCheck(slot) || slot.raft.term !== round.entry.term) return undefined;
-    if (round.isWorthRepeating && pass.retries < RETRIES_MAX) return { ...pass, retries: pass.retries + 1 };
-    return round.hashes.has(memberId) ? this.conclude(slot, pass, round, own) : undefined;
+    if (!this.canCheck(slot) || slot.raft.term !== round.entry.term) return undefined;
+    if (round.shouldRetry && pass.retries < RETRIES_MAX) return { ...pass, retries: pass.retries + 1 };
+    return round.hashes.has(memberId) ? this.concludeStep(slot, pass, round, ownDigest) : undefined;
   }
 
   /** Slots are left alone while their members change jointly, and during a split or a merge, which relies on every replica. */
-  private mayCheck(slot: NodeSlot): boolean {
+  private canCheck(slot: NodeSlot): boolean {
     const { node } = this.deps;
     if (node.stopping || node.topology().featureLevel < CONSISTENCY_CHECK_LEVEL) return false;
     if (slot.isClosed || !slot.isLeaderUpToDate || this.findings.isQuarantined(slot)) return false;
     const { voters, votersOutgoing } = slot.status.configuration;
-    const isStable = votersOutgoing.length === 0 && !slot.reshaping.isBusy && !slot.reshaping.isHeld;
+    const isStable = votersOutgoing.length === 0 && !slot.splitMerge.isBusy && !slot.splitMerge.blocksWrites;
     return isStable && voters.includes(slot.descriptor.memberId);
   }
 
@@ -150,50 +154,57 @@ export class ConsistencyChecker {
     const { lastIndex: index, term, configuration } = slot.status;
     const { voters } = configuration;
     const awaited = voters.filter(
-      (member) => startIndex === 0 || member === self || checkedNodeIds.includes(nodeOf(member)),
+      (member) => startIndex === 0 || member === self || checkedNodeIds.includes(nodeIdOf(member)),
     );
     const round = new Round(env, node.settings.router.requestTimeoutMs, { index, term }, voters, awaited);
     this.rounds.set(groupId, round);
     for (const memberId of voters.filter((member) => member !== self)) {
-      const nodeId = nodeOf(memberId);
-      const question = { kind: 'ask', groupId, index, term, memberId } as const;
-      if (!node.isReachable(nodeId) || !this.send(nodeId, 'request', question)) round.add(memberId, ABSENT);
+      const nodeId = nodeIdOf(memberId);
+      const request = { kind: 'ask', groupId, index, term, memberId } as const;
+      if (!node.isReachable(nodeId) || !this.send(nodeId, 'request', request)) round.add(memberId, ABSENT);
     }
     return round;
   }
 
   /** Acts on a round's digests and advances the pass. `own` is undefined if the leader could not read its rows. */
-  private conclude(slot: NodeSlot, before: Pass, round: Round, own: RangeDigest | undefined): Pass {
+  private concludeStep(
+    slot: NodeSlot,
+    previous: Pass,
+    round: Round,
+    ownDigest: RangeDigest | undefined,
+  ): Pass {
     const { voters } = slot.status.configuration;
     const { entry, hashes } = round;
-    const verdict = judge({ index: entry.index, voters, hashes }, this.findings.of(slot));
-    let { mismatch } = before;
+    const verdict = compareDigests({ index: entry.index, voters, hashes }, this.findings.get(slot));
+    let { mismatch } = previous;
     // A diverged slot may differ in every range. Within a pass, only news is logged and counted.
     if (verdict.kind === 'mismatch' && (verdict.finding.hasMajority || mismatch?.hasMajority !== false)) {
-      this.logMismatch(slot, verdict.finding, before, round);
-      if (mismatch?.hasMajority !== false) mismatch = mismatchOf(slot, verdict.finding);
+      this.logMismatch(slot, verdict.finding, previous, round);
+      if (mismatch?.hasMajority !== false) mismatch = toMismatch(slot, verdict.finding);
     }
     if (verdict.kind !== 'equal') {
       this.broadcast(slot, verdict.finding.index, { kind: 'finding', finding: verdict.finding });
       this.findings.add(slot, verdict.finding);
     }
     // An outvoted leader's range may have ended at the wrong row, so its successor repeats the step.
-    if (this.findings.isQuarantined(slot)) return { ...before, mismatch };
-    const answered = [...hashes.keys()].map(nodeOf);
+    if (this.findings.isQuarantined(slot)) return { ...previous, mismatch };
+    const repliedNodeIds = [...hashes.keys()].map(nodeIdOf);
     const pass: Pass = {
-      ...{ ...before, ...own?.next, mismatch, retries: 0, isDone: own?.next === undefined },
-      ...{ rows: before.rows + (own?.rows ?? 0), bytes: before.bytes + (own?.bytes ?? 0) },
-      startIndex: before.startIndex || entry.index,
-      checkedNodeIds: answered.filter((id) => before.startIndex === 0 || before.checkedNodeIds.includes(id)),
+      ...{ ...previous, ...ownDigest?.next, mismatch, retries: 0, isDone: ownDigest?.next === undefined },
+      ...{ rows: previous.rows + (ownDigest?.rows ?? 0), bytes: previous.bytes + (ownDigest?.bytes ?? 0) },
+      startIndex: previous.startIndex || entry.index,
+      checkedNodeIds: repliedNodeIds.filter(
+        (id) => previous.startIndex === 0 || previous.checkedNodeIds.includes(id),
+      ),
     };
-    if (pass.isDone) this.finish(slot, pass);
+    if (pass.isDone) this.finishPass(slot, pass);
     return pass;
   }
 
-  private finish(slot: NodeSlot, pass: Pass): void {
+  private finishPass(slot: NodeSlot, pass: Pass): void {
     this.stats.passes++;
     const { voters } = slot.status.configuration;
-    const isComplete = voters.every((member) => pass.checkedNodeIds.includes(nodeOf(member)));
+    const isComplete = voters.every((member) => pass.checkedNodeIds.includes(nodeIdOf(member)));
     const isClean = isComplete && pass.mismatch === null;
     this.schedule.passFinished(slot, isClean);
     if (!isClean) return;
@@ -201,13 +212,13 @@ export class ConsistencyChecker {
     this.findings.clear(slot, pass.startIndex);
   }
 
-  private logMismatch(slot: NodeSlot, finding: Finding, { row, page }: Pass, { answers }: Round): void {
+  private logMismatch(slot: NodeSlot, finding: Finding, { row, page }: Pass, { results }: Round): void {
     this.stats.mismatches++;
     const { groupId, tableId } = slot.descriptor;
-    const digests = [...answers].map(([member, answer]: readonly [MemberId, Answer]) => ({
-      nodeId: nodeOf(member),
+    const digests = [...results].map(([member, result]: readonly [MemberId, DigestReply]) => ({
+      nodeId: nodeIdOf(member),
       digest:
-        answer.kind === 'digest' ? answer.hash : answer.kind === 'unreadable' ? answer.reason : answer.kind,
+        result.kind === 'digest' ? result.hash : result.kind === 'unreadable' ? result.reason : result.kind,
     }));
     const { index, nodeIds } = finding;
     // The first bytes locate the range in a table by hash. The rest of the row is a client's key, which does not belong in a log.
@@ -226,10 +237,10 @@ export class ConsistencyChecker {
     const { groupId, memberId: self } = slot.descriptor;
     const { term, configuration } = slot.status;
     for (const member of configuration.voters)
-      if (member !== self) this.send(nodeOf(member), 'request', { ...body, groupId, term, index });
+      if (member !== self) this.send(nodeIdOf(member), 'request', { ...body, groupId, term, index });
   }
 
-  private send(to: NodeId, lane: Lane, message: CheckMessage): boolean {
-    return this.deps.transport.send(to, lane, encodeCheckMessage(message));
+  private send(to: NodeId, stream: StreamKind, message: CheckMessage): boolean {
+    return this.deps.transport.send(to, stream, encodeCheckMessage(message));
   }
 }

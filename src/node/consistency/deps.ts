@@ -11,12 +11,12 @@ export interface CheckerDeps {
   readonly env: Env;
   readonly engine: Engine;
   readonly transport: Pick<PeerTransport, 'send'>;
-  readonly replicas: Pick<Replicas, 'all' | 'get' | 'shut' | 'diskLow'>;
+  readonly replicas: Pick<Replicas, 'all' | 'get' | 'quarantine' | 'diskLow'>;
   readonly node: {
     readonly settings: Pick<NodeSettings, 'verify' | 'router'>;
     readonly stopping: boolean;
     topology(): Pick<TopologyView, 'featureLevel' | 'desired'>;
     isReachable(nodeId: number): boolean;
   };
-  readonly fatal: (why: unknown) => void;
+  readonly fatal: (reason: unknown) => void;
 }

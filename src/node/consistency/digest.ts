@@ -15,7 +15,7 @@
  */
 import { createHash } from 'node:crypto';
 import type { RowCursor } from '../../cluster/consistency.js';
-import type { DigestStep } from '../../slot/model/internal-commands.js';
+import type { DigestCommand } from '../../slot/model/internal-commands.js';
 import {
   expiryRange,
   internalRange,
@@ -24,15 +24,15 @@ import {
   recordRangeEnd,
   stateRange,
 } from '../../slot/model/key-encoding.js';
-import { generationRange, pageKey, pageOfKey } from '../../slot/model/page-keys.js';
+import { generationRange, pageKey, pageNumberOfKey } from '../../slot/model/page-keys.js';
 import type { Generation } from '../../slot/model/value-body.js';
 import { generationOf } from '../../slot/state/pool/cached-record.js';
 import { decodeRecord } from '../../slot/state/record-codec.js';
 import type { SlotState } from '../../slot/state/slot-state.js';
-import { isDamage } from '../../storage/corruption.js';
+import { isCorruption } from '../../storage/corruption.js';
 import type { Engine, EngineRange } from '../../storage/engine/engine.js';
 import { ByteWriter, FormatError } from '../../util/bytes.js';
-import { canonicalPage, costOf, mergedRows, type Overlay } from './rows.js';
+import { canonicalPage, mergedRows, type Overlay, rowCost } from './rows.js';
 import { UnwrittenRows } from './unwritten-rows.js';
 
 export interface RangeDigest {
@@ -52,7 +52,7 @@ export type DigestResult =
   /** The replica has no digest for this index. It may have one for a later index. */
   | { readonly kind: 'skipped' };
 
-const FIRST_BUFFER_BYTES = 64 * 1024;
+const INITIAL_BUFFER_BYTES = 64 * 1024;
 
 export const SKIPPED = { kind: 'skipped' } as const;
 
@@ -60,14 +60,14 @@ export const SKIPPED = { kind: 'skipped' } as const;
 export async function digestRange(
   engine: Pick<Engine, 'iterate'>,
   state: SlotState,
-  step: Pick<DigestStep, 'from' | 'bytes'>,
+  step: Pick<DigestCommand, 'from' | 'bytes'>,
 ): Promise<DigestResult> {
-  const { stateId, freezes } = state;
+  const { stateId, freezeCount } = state;
   const result = await new RangeHasher(engine, state, step).run().catch((error: unknown): DigestResult => {
-    if (!isDamage(error) && !(error instanceof FormatError)) throw error;
+    if (!isCorruption(error) && !(error instanceof FormatError)) throw error;
     return { kind: 'unreadable', reason: error.message };
   });
-  return state.stateId === stateId && state.freezes === freezes ? result : SKIPPED;
+  return state.stateId === stateId && state.freezeCount === freezeCount ? result : SKIPPED;
 }
 
 class RangeHasher {
@@ -75,7 +75,7 @@ class RangeHasher {
   private readonly keyCount: number;
   private readonly cursor: RowCursor;
   private readonly unwritten: UnwrittenRows;
-  private readonly hashed = new ByteWriter(FIRST_BUFFER_BYTES);
+  private readonly hashInput = new ByteWriter(INITIAL_BUFFER_BYTES);
   private budget: number;
   private rows = 0;
   private bytes = 0;
@@ -83,7 +83,7 @@ class RangeHasher {
   constructor(
     private readonly engine: Pick<Engine, 'iterate'>,
     state: SlotState,
-    { from, bytes }: Pick<DigestStep, 'from' | 'bytes'>,
+    { from, bytes }: Pick<DigestCommand, 'from' | 'bytes'>,
   ) {
     this.stateId = state.stateId;
     this.keyCount = state.keys;
@@ -99,8 +99,8 @@ class RangeHasher {
       (await this.hashArea(records, unwritten.records, (value) => generationOf(decodeRecord(value)))) ??
       (await this.hashArea(expiryRange(stateId), unwritten.expiries)) ??
       (await this.hashArea(internalRange(stateId), unwritten.internal));
-    if (next === undefined) this.hashed.varint(this.keyCount);
-    const hash = createHash('sha256').update(this.hashed.finish()).digest('hex');
+    if (next === undefined) this.hashInput.varint(this.keyCount);
+    const hash = createHash('sha256').update(this.hashInput.finish()).digest('hex');
     return { kind: 'digest', hash, next, rows: this.rows, bytes: this.bytes };
   }
 
@@ -108,20 +108,20 @@ class RangeHasher {
   private async hashArea(
     area: EngineRange,
     overlay: Overlay,
-    generationIn?: (value: Buffer) => Generation | undefined,
+    findGeneration?: (value: Buffer) => Generation | undefined,
   ): Promise<RowCursor | undefined> {
-    const resumed = keyInState(this.stateId, this.cursor.row);
-    if (resumed.compare(area.to) >= 0) return undefined;
-    const from = resumed.compare(area.from) > 0 ? resumed : area.from;
+    const resumeKey = keyInState(this.stateId, this.cursor.row);
+    if (resumeKey.compare(area.to) >= 0) return undefined;
+    const from = resumeKey.compare(area.from) > 0 ? resumeKey : area.from;
     let isFirst = true;
     for await (const batch of mergedRows(this.engine, { from, to: area.to }, overlay)) {
       for (const [key, value] of batch) {
         // The previous range ended at the cursor's row. It is read again for its remaining pages, and is free so that each range advances.
-        const isResumed = isFirst && key.equals(resumed);
+        const isResumed = isFirst && key.equals(resumeKey);
         isFirst = false;
         this.hash(key, value);
-        if (!isResumed && !this.spend(key, value)) return { row: keyWithoutState(key), page: 0 };
-        const generation = generationIn?.(value);
+        if (!isResumed && !this.consumeBudget(key, value)) return { row: keyWithoutState(key), page: 0 };
+        const generation = findGeneration?.(value);
         const page = generation && (await this.hashPages(generation, isResumed ? this.cursor.page : 0));
         if (page !== undefined) return { row: keyWithoutState(key), page };
       }
@@ -133,26 +133,26 @@ class RangeHasher {
   private async hashPages(generation: Generation, firstPage: number): Promise<number | undefined> {
     const { engine, stateId, unwritten } = this;
     const range = { ...generationRange(stateId, generation), from: pageKey(stateId, generation, firstPage) };
-    for await (const batch of mergedRows(engine, range, unwritten.pagesOf(generation))) {
+    for await (const batch of mergedRows(engine, range, unwritten.pageOverlay(generation))) {
       for (const [key, encoded] of batch) {
-        const page = pageOfKey(key);
+        const page = pageNumberOfKey(key);
         const value = canonicalPage(page, encoded);
         this.hash(key, value);
-        if (!this.spend(key, value)) return page + 1;
+        if (!this.consumeBudget(key, value)) return page + 1;
       }
     }
     return undefined;
   }
 
   private hash(key: Buffer, value: Buffer): void {
-    this.hashed.bytes(keyWithoutState(key)).bytes(value);
+    this.hashInput.bytes(keyWithoutState(key)).bytes(value);
   }
 
   /** Returns false once the budget is spent. */
-  private spend(key: Buffer, value: Buffer): boolean {
+  private consumeBudget(key: Buffer, value: Buffer): boolean {
     this.rows++;
     this.bytes += key.length + value.length;
-    this.budget -= costOf(key, value);
+    this.budget -= rowCost(key, value);
     return this.budget > 0;
   }
 }

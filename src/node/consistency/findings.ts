@@ -6,9 +6,9 @@
  */
 import type { Mismatch } from '../../cluster/consistency.js';
 import { pause } from '../../runtime/env.js';
-import { nodeOf } from '../../slot/model/replica-descriptor.js';
+import { nodeIdOf } from '../../slot/model/replica-descriptor.js';
 import type { NodeSlot } from '../node-slot.js';
-import { handOver } from '../topology/members.js';
+import { startLeadershipTransfer } from '../topology/members.js';
 import type { CheckerDeps } from './deps.js';
 import type { Finding } from './verdict.js';
 
@@ -24,10 +24,10 @@ export class Findings {
 
   get mismatches(): readonly Mismatch[] {
     for (const slot of this.bySlot.keys()) if (slot.isClosed) this.bySlot.delete(slot);
-    return [...this.bySlot].map(([slot, finding]) => mismatchOf(slot, finding));
+    return [...this.bySlot].map(([slot, finding]) => toMismatch(slot, finding));
   }
 
-  of(slot: NodeSlot): Finding | undefined {
+  get(slot: NodeSlot): Finding | undefined {
     return this.bySlot.get(slot);
   }
 
@@ -53,17 +53,19 @@ export class Findings {
     const { env, node, replicas } = this.deps;
     this.draining.add(slot);
     const isSuccessor = (nodeId: number): boolean =>
-      node.isReachable(nodeId) && !condemned.some((member) => nodeOf(member) === nodeId);
+      node.isReachable(nodeId) && !condemned.some((member) => nodeIdOf(member) === nodeId);
     const deadlineMs = env.monotonicMs() + DRAIN_MS_MAX;
     while ((slot.isLeader || slot.requests.outstanding > 0) && env.monotonicMs() < deadlineMs) {
       if (slot.isClosed) return;
-      if (slot.isLeader) handOver(slot, node.topology().desired(slot.descriptor.groupId), isSuccessor);
+      if (slot.isLeader)
+        startLeadershipTransfer(slot, node.topology().desired(slot.descriptor.groupId), isSuccessor);
       await pause(env, DRAIN_POLL_MS);
     }
-    if (!slot.isClosed) replicas.shut(slot, `its data differed from the majority's at log index ${index}`);
+    if (!slot.isClosed)
+      replicas.quarantine(slot, `its data differed from the majority's at log index ${index}`);
   }
 }
 
-export function mismatchOf({ descriptor }: NodeSlot, { hasMajority, nodeIds }: Finding): Mismatch {
+export function toMismatch({ descriptor }: NodeSlot, { hasMajority, nodeIds }: Finding): Mismatch {
   return { groupId: descriptor.groupId, hasMajority, nodeIds };
 }

@@ -6,20 +6,23 @@
  * its engine may hold pages that an interrupted checkpoint wrote for later entries (slot/checkpoint/checkpoint-batch.ts).
  */
 import type { Env } from '../../runtime/env.js';
-import type { LogPlace } from '../../slot/apply/applier.js';
-import type { DigestStep } from '../../slot/model/internal-commands.js';
+import type { LogPosition } from '../../slot/apply/applier.js';
+import type { DigestCommand } from '../../slot/model/internal-commands.js';
 import type { Engine } from '../../storage/engine/engine.js';
 import type { NodeSlot } from '../node-slot.js';
 import { type DigestResult, digestRange, SKIPPED } from './digest.js';
 
-type Reply = (result: DigestResult) => void;
+type DigestCallback = (result: DigestResult) => void;
 
 export class LocalDigests {
   /** Bytes of keys and values that were hashed on this node. */
   bytes = 0;
   /** Each replica's latest digest, and the latest question about an entry that it has not applied yet. */
-  private readonly latest = new WeakMap<NodeSlot, LogPlace & { readonly result: Promise<DigestResult> }>();
-  private readonly questions = new WeakMap<NodeSlot, LogPlace & { readonly reply: Reply }>();
+  private readonly latest = new WeakMap<NodeSlot, LogPosition & { readonly result: Promise<DigestResult> }>();
+  private readonly pendingRequests = new WeakMap<
+    NodeSlot,
+    LogPosition & { readonly onResult: DigestCallback }
+  >();
   /** A replica computes one digest at a time, so that catching up on a long log does not start many. */
   private readonly computing = new Set<NodeSlot>();
 
@@ -29,32 +32,32 @@ export class LocalDigests {
   ) {}
 
   /** Called right after the replica has applied the entry, before it applies the next. */
-  entryApplied(slot: NodeSlot, step: DigestStep): void {
-    const { index, term } = slot.appliedTo;
-    const isWanted = term === slot.raft.term && !this.computing.has(slot);
-    const result = isWanted ? this.compute(slot, step) : Promise.resolve(SKIPPED);
+  entryApplied(slot: NodeSlot, step: DigestCommand): void {
+    const { index, term } = slot.appliedPosition;
+    const shouldCompute = term === slot.raft.term && !this.computing.has(slot);
+    const result = shouldCompute ? this.compute(slot, step) : Promise.resolve(SKIPPED);
     this.latest.set(slot, { index, term, result });
-    const question = this.questions.get(slot);
-    if (question === undefined || question.index > index) return;
-    this.questions.delete(slot);
-    this.ask(slot, question, question.reply);
+    const pending = this.pendingRequests.get(slot);
+    if (pending === undefined || pending.index > index) return;
+    this.pendingRequests.delete(slot);
+    this.request(slot, pending, pending.onResult);
   }
 
   /** Calls `reply` at most once. It is not called if the replica never applies the entry. */
-  ask(slot: NodeSlot, { index, term }: LogPlace, reply: Reply): void {
+  request(slot: NodeSlot, { index, term }: LogPosition, onResult: DigestCallback): void {
     const latest = this.latest.get(slot);
-    if (latest?.index === index && latest.term === term) void latest.result.then(reply);
-    else if (slot.appliedTo.index >= index) reply(SKIPPED);
-    else this.questions.set(slot, { index, term, reply });
+    if (latest?.index === index && latest.term === term) void latest.result.then(onResult);
+    else if (slot.appliedPosition.index >= index) onResult(SKIPPED);
+    else this.pendingRequests.set(slot, { index, term, onResult });
   }
 
-  private async compute(slot: NodeSlot, step: DigestStep): Promise<DigestResult> {
+  private async compute(slot: NodeSlot, step: DigestCommand): Promise<DigestResult> {
     this.computing.add(slot);
     try {
       const result = await digestRange(this.engine, slot.state, step);
       if (result.kind === 'digest') this.bytes += result.bytes;
       // The rows of a removed replica, or of one that a snapshot replaces, may have been deleted during the read.
-      return slot.isClosed || slot.installs.isInstalling ? SKIPPED : result;
+      return slot.isClosed || slot.installer.isInstalling ? SKIPPED : result;
     } catch (error) {
       // The engine is reopened after a full disk, for example. A lasting failure stops the node at its next write.
       const fields = { groupId: slot.descriptor.groupId, why: String(error) };

@@ -18,14 +18,14 @@ import type { Finding } from './verdict.js';
 const TAG = 86;
 
 /** A replica's answer. `absent`: the node has no such member, or the member is being quarantined. */
-export type Answer =
+export type DigestReply =
   | { readonly kind: 'digest'; readonly hash: string }
   | { readonly kind: 'unreadable'; readonly reason: string }
   | { readonly kind: 'skipped' | 'absent' };
 
 export type CheckMessage = { readonly groupId: number; readonly term: number; readonly index: number } & (
   | { readonly kind: 'ask'; readonly memberId: MemberId }
-  | { readonly kind: 'answer'; readonly memberId: MemberId; readonly answer: Answer }
+  | { readonly kind: 'answer'; readonly memberId: MemberId; readonly result: DigestReply }
   | { readonly kind: 'finding'; readonly finding: Finding }
   | { readonly kind: 'clean' }
 );
@@ -43,9 +43,9 @@ export function encodeCheckMessage(message: CheckMessage): Buffer {
   out.varint(message.groupId).varint(message.term).varint(message.index);
   if (message.kind === 'ask') out.varint(message.memberId);
   if (message.kind === 'answer') {
-    const { answer } = message;
-    const text = answer.kind === 'digest' ? answer.hash : answer.kind === 'unreadable' ? answer.reason : '';
-    out.varint(message.memberId).u8(OUTCOMES.indexOf(answer.kind)).text(text);
+    const { result } = message;
+    const text = result.kind === 'digest' ? result.hash : result.kind === 'unreadable' ? result.reason : '';
+    out.varint(message.memberId).u8(OUTCOMES.indexOf(result.kind)).text(text);
   }
   if (message.kind === 'finding') {
     const { hasMajority, nodeIds, condemned, witnesses } = message.finding;
@@ -68,25 +68,29 @@ export function decodeCheckMessage(bytes: Buffer): CheckMessage {
 function readMessage(input: ByteReader): CheckMessage {
   const code = input.u8();
   const kind = KINDS[code];
-  const head = { groupId: input.varint(), term: input.varint(), index: input.varint() };
+  const header = { groupId: input.varint(), term: input.varint(), index: input.varint() };
   switch (kind) {
     case 'ask':
-      return { ...head, kind, memberId: input.varint() };
+      return { ...header, kind, memberId: input.varint() };
     case 'answer':
-      return { ...head, kind, memberId: input.varint(), answer: readAnswer(input) };
+      return { ...header, kind, memberId: input.varint(), result: readDigestReply(input) };
     case 'finding': {
       const [hasMajority, nodeIds, condemned] = [input.u8() === 1, readList(input), readList(input)];
       const witnesses = input.u8() === 1 ? readList(input) : undefined;
-      return { ...head, kind, finding: { index: head.index, hasMajority, nodeIds, condemned, witnesses } };
+      return {
+        ...header,
+        kind,
+        finding: { index: header.index, hasMajority, nodeIds, condemned, witnesses },
+      };
     }
     case 'clean':
-      return { ...head, kind };
+      return { ...header, kind };
     default:
       throw new FormatError(`consistency check message of kind ${code}`);
   }
 }
 
-function readAnswer(input: ByteReader): Answer {
+function readDigestReply(input: ByteReader): DigestReply {
   const [code, text] = [input.u8(), input.text()];
   const kind = OUTCOMES[code];
   if (kind === undefined) throw new FormatError(`consistency check answer of kind ${code}`);

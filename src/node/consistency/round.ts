@@ -2,11 +2,11 @@
 
 import type { MemberId } from '../../raft/message.js';
 import type { Env, Timer } from '../../runtime/env.js';
-import type { LogPlace } from '../../slot/apply/applier.js';
-import type { Answer } from './messages.js';
+import type { LogPosition } from '../../slot/apply/applier.js';
+import type { DigestReply } from './messages.js';
 
 export class Round {
-  readonly answers = new Map<MemberId, Answer>();
+  readonly results = new Map<MemberId, DigestReply>();
   /** Resolves when enough answers have come, or at the timeout. */
   readonly ended: Promise<void>;
   private resolve!: () => void;
@@ -16,7 +16,7 @@ export class Round {
   constructor(
     env: Env,
     timeoutMs: number,
-    readonly entry: LogPlace,
+    readonly entry: LogPosition,
     private readonly voters: readonly MemberId[],
     private readonly awaited: readonly MemberId[],
   ) {
@@ -29,21 +29,21 @@ export class Round {
   /** The digests so far; undefined for a voter that could not read its rows. */
   get hashes(): ReadonlyMap<MemberId, string | undefined> {
     const hashes = new Map<MemberId, string | undefined>();
-    for (const [member, answer] of this.answers) {
-      if (answer.kind === 'digest') hashes.set(member, answer.hash);
-      else if (answer.kind === 'unreadable') hashes.set(member, undefined);
+    for (const [member, result] of this.results) {
+      if (result.kind === 'digest') hashes.set(member, result.hash);
+      else if (result.kind === 'unreadable') hashes.set(member, undefined);
     }
     return hashes;
   }
 
   /** Whether a repetition of the step may bring a digest that is missing now. */
-  get isWorthRepeating(): boolean {
-    return this.needed.some((member) => this.answers.get(member)?.kind === 'skipped');
+  get shouldRetry(): boolean {
+    return this.requiredVoters.some((member) => this.results.get(member)?.kind === 'skipped');
   }
 
-  add(member: MemberId, answer: Answer): void {
-    this.answers.set(member, answer);
-    if (this.needed.every((voter) => this.answers.has(voter))) this.end();
+  add(member: MemberId, result: DigestReply): void {
+    this.results.set(member, result);
+    if (this.requiredVoters.every((voter) => this.results.has(voter))) this.end();
   }
 
   end(): void {
@@ -51,7 +51,7 @@ export class Round {
     this.resolve();
   }
 
-  private get needed(): readonly MemberId[] {
+  private get requiredVoters(): readonly MemberId[] {
     const distinct = new Set(this.hashes.values());
     return distinct.size > 1 || distinct.has(undefined) ? this.voters : this.awaited;
   }

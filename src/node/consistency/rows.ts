@@ -1,6 +1,6 @@
 /** Rows as the consistency check sees them: the engine's rows under an overlay of unwritten ones, and what each row costs. */
 import { isSparse } from '../../slot/state/values/sparse-pages.js';
-import { bytesOf } from '../../slot/tree/byte-list.js';
+import { concatenatedBytes } from '../../slot/tree/byte-list.js';
 import { decodePage } from '../../slot/tree/page.js';
 import type { Engine, EngineRange } from '../../storage/engine/engine.js';
 
@@ -19,10 +19,10 @@ export const NO_OVERLAY: Overlay = { rows: [], hides: () => false };
 /** Added to each row's size, because handling a small row takes about as long as hashing this many bytes of a large one. */
 export const ROW_COST_BYTES = 256;
 /** Rows requested from the engine at a time. The engine also limits their bytes. */
-const READ_ROWS = 256;
+const READ_BATCH_ROWS = 256;
 
 /** The part of a step's budget that a row uses. */
-export function costOf(key: Buffer, value: Buffer): number {
+export function rowCost(key: Buffer, value: Buffer): number {
   return ROW_COST_BYTES + key.length + value.length;
 }
 
@@ -30,7 +30,7 @@ export function costOf(key: Buffer, value: Buffer): number {
 export function canonicalPage(page: number, encoded: Buffer): Buffer {
   const content = isSparse(page) ? decodePage(encoded) : undefined;
   if (content?.kind !== 'leaf') return encoded;
-  const bytes = bytesOf(content.strings);
+  const bytes = concatenatedBytes(content.strings);
   let end = bytes.length;
   while (end > 0 && bytes[end - 1] === 0) end--;
   return bytes.subarray(0, end);
@@ -45,9 +45,13 @@ export async function* mergedRows(
   const iterator = engine.iterate(range);
   let at = 0;
   try {
-    for (let read = await iterator.next(READ_ROWS); read.length > 0; read = await iterator.next(READ_ROWS)) {
+    for (
+      let engineRows = await iterator.next(READ_BATCH_ROWS);
+      engineRows.length > 0;
+      engineRows = await iterator.next(READ_BATCH_ROWS)
+    ) {
       const batch: Row[] = [];
-      for (const row of read) {
+      for (const row of engineRows) {
         while (at < rows.length && rows[at]![0].compare(row[0]) <= 0) batch.push(rows[at++]!);
         if (!hides(row[0])) batch.push(row);
       }

@@ -17,19 +17,19 @@ const SCANS_PER_INTERVAL = 60;
 const SCAN_MS_MIN = 100;
 const SCAN_MS_MAX = 60_000;
 
-interface History {
+interface CheckHistory {
   /** The end of the last pass or, before the first, the time when this node first led the slot. */
   readonly sinceMs: number;
   /** The applied index at that time; undefined if the last pass was not clean. */
   readonly index: number | undefined;
   /** The share of the period after which the slot is due. It is random at first, to spread slots that were opened together. */
-  readonly share: number;
+  readonly periodFraction: number;
   /** The pass in progress. It resumes after an interruption, such as a split. */
   pass: Pass;
 }
 
 export class Schedule {
-  private readonly histories = new WeakMap<NodeSlot, History>();
+  private readonly histories = new WeakMap<NodeSlot, CheckHistory>();
   /** The slots that were due at the last scan, the most overdue last. */
   private due: NodeSlot[] = [];
   private lastStepMs = Number.NEGATIVE_INFINITY;
@@ -43,7 +43,7 @@ export class Schedule {
   ) {}
 
   start(): void {
-    this.runAfter(this.scanMs);
+    this.runAfter(this.scanIntervalMs);
   }
 
   close(): void {
@@ -53,12 +53,17 @@ export class Schedule {
 
   /** Called for every finished pass, so that one on request also postpones the next background pass. */
   passFinished(slot: NodeSlot, isClean: boolean): void {
-    const index = isClean ? slot.appliedTo.index : undefined;
-    this.histories.set(slot, { sinceMs: this.deps.env.monotonicMs(), index, share: 1, pass: NEW_PASS });
+    const index = isClean ? slot.appliedPosition.index : undefined;
+    this.histories.set(slot, {
+      sinceMs: this.deps.env.monotonicMs(),
+      index,
+      periodFraction: 1,
+      pass: NEW_PASS,
+    });
     this.due = this.due.filter((other) => other !== slot);
   }
 
-  private get scanMs(): number {
+  private get scanIntervalMs(): number {
     const { intervalMs } = this.deps.node.settings.verify;
     return Math.min(SCAN_MS_MAX, Math.max(SCAN_MS_MIN, intervalMs / SCANS_PER_INTERVAL));
   }
@@ -75,20 +80,20 @@ export class Schedule {
     const { bytesPerSecond, stepBytes } = node.settings.verify;
     if (bytesPerSecond === 0 || replicas.diskLow) {
       this.due = [];
-      return this.scanMs;
+      return this.scanIntervalMs;
     }
     const pauseMs = (1000 * stepBytes) / bytesPerSecond;
     const waitMs = this.lastStepMs + pauseMs - env.monotonicMs();
-    if (waitMs >= 1) return Math.min(waitMs, this.scanMs);
+    if (waitMs >= 1) return Math.min(waitMs, this.scanIntervalMs);
     if (this.due.length === 0) this.due = this.findDue();
     const slot = this.due.at(-1);
-    if (slot === undefined) return this.scanMs;
+    if (slot === undefined) return this.scanIntervalMs;
     this.lastStepMs = env.monotonicMs();
     const history = this.histories.get(slot)!;
     const pass = await this.step(slot, history.pass);
     if (pass !== undefined) history.pass = pass;
     else if (this.due.at(-1) === slot) this.due.pop();
-    return pass === undefined && this.due.length === 0 ? this.scanMs : 0;
+    return pass === undefined && this.due.length === 0 ? this.scanIntervalMs : 0;
   }
 
   private findDue(): NodeSlot[] {
@@ -97,14 +102,19 @@ export class Schedule {
     const due: { readonly slot: NodeSlot; readonly dueMs: number }[] = [];
     for (const slot of replicas.all) {
       if (!slot.isLeaderUpToDate) continue;
-      const { index } = slot.appliedTo;
+      const { index } = slot.appliedPosition;
       const history = this.histories.get(slot);
       if (history === undefined) {
-        this.histories.set(slot, { sinceMs: nowMs, index, share: env.random.float(), pass: NEW_PASS });
+        this.histories.set(slot, {
+          sinceMs: nowMs,
+          index,
+          periodFraction: env.random.float(),
+          pass: NEW_PASS,
+        });
         continue;
       }
       const periodMs = node.settings.verify.intervalMs * (history.index === index ? IDLE_INTERVALS : 1);
-      const dueMs = history.sinceMs + history.share * periodMs;
+      const dueMs = history.sinceMs + history.periodFraction * periodMs;
       if (dueMs <= nowMs && slot.status.configuration.voters.length > 1) due.push({ slot, dueMs });
     }
     return due.sort((a, b) => b.dueMs - a.dueMs).map(({ slot }) => slot);

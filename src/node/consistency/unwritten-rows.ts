@@ -11,37 +11,37 @@ import type { RowCursor } from '../../cluster/consistency.js';
 import {
   expiryKey,
   expiryRange,
+  fromKeyName,
+  hashPosition,
   internalKey,
   internalRange,
   keyInState,
-  keyOf,
-  nameOf,
   parseExpiryKey,
   parseInternalKey,
   parseRecordKey,
-  positionOf,
   recordKey,
   recordRangeEnd,
   recordRangeStart,
+  toKeyName,
 } from '../../slot/model/key-encoding.js';
-import { pageKey, pageOfKey } from '../../slot/model/page-keys.js';
+import { pageKey, pageNumberOfKey } from '../../slot/model/page-keys.js';
 import type { ScanPosition } from '../../slot/model/txn.js';
 import type { Generation } from '../../slot/model/value-body.js';
-import type { Due } from '../../slot/state/expiry/expiry-window.js';
+import type { ExpiryEntry } from '../../slot/state/expiry/expiry-window.js';
 import {
   type CachedRecord,
-  dueOf,
   generationOf,
-  placeOfRecord,
+  hashesOfRecord,
+  nextExpiryOf,
 } from '../../slot/state/pool/cached-record.js';
 import { encodeRecord } from '../../slot/state/record-codec.js';
 import type { SlotState } from '../../slot/state/slot-state.js';
 import { encodePage } from '../../slot/tree/page.js';
-import { canonicalPage, costOf, NO_OVERLAY, type Overlay, ROW_COST_BYTES, type Row } from './rows.js';
+import { canonicalPage, NO_OVERLAY, type Overlay, ROW_COST_BYTES, type Row, rowCost } from './rows.js';
 
 const EMPTY = Buffer.alloc(0);
 /** Unwritten records that are sorted at first. The window doubles while it holds too few live records. */
-const FIRST_WINDOW = 128;
+const INITIAL_WINDOW = 128;
 /** Where a record's engine key has the 32-bit hash of its name (slot/model/key-encoding.ts). */
 const HASH32_OFFSET = 6;
 
@@ -61,19 +61,19 @@ export class UnwrittenRows {
   ) {
     const { stateId } = state;
     this.from = keyInState(stateId, cursor.row);
-    this.records = this.reaches(recordRangeEnd(stateId)) ? this.captureRecords() : NO_OVERLAY;
-    const hasExpiries = state.usesExpiry && this.reaches(expiryRange(stateId).to);
+    this.records = this.mayReach(recordRangeEnd(stateId)) ? this.captureRecords() : NO_OVERLAY;
+    const hasExpiries = state.usesExpiry && this.mayReach(expiryRange(stateId).to);
     this.expiries = hasExpiries ? this.captureExpiries() : NO_OVERLAY;
-    this.internal = this.reaches(internalRange(stateId).to) ? this.captureInternal() : NO_OVERLAY;
+    this.internal = this.mayReach(internalRange(stateId).to) ? this.captureInternal() : NO_OVERLAY;
   }
 
   /** A page changes only together with its record, so a large value whose record is clean has no unwritten pages. */
-  pagesOf(generation: Generation): Overlay {
+  pageOverlay(generation: Generation): Overlay {
     return this.pagesByGeneration.get(generation.name) ?? NO_OVERLAY;
   }
 
   /** Whether the digest may read rows of the area that ends at this key. */
-  private reaches(end: Buffer): boolean {
+  private mayReach(end: Buffer): boolean {
     return this.budget > 0 && this.from.compare(end) < 0;
   }
 
@@ -83,18 +83,18 @@ export class UnwrittenRows {
     const hashes = new Set<number>();
     const rows: Row[] = [];
     let from: ScanPosition | undefined = this.firstPosition();
-    for (let count = FIRST_WINDOW; from !== undefined && this.budget > 0; count *= 2) {
-      const to = state.endOfUnwritten(count, { from, count });
+    for (let count = INITIAL_WINDOW; from !== undefined && this.budget > 0; count *= 2) {
+      const to = state.limitScanEnd(count, { from, count });
       const live: (readonly [Buffer, CachedRecord])[] = [];
       for (const cached of state.unwritten(from, to)) {
         names.add(cached.name);
-        const place = placeOfRecord(cached);
-        hashes.add(place.hash32 | 0);
+        const position = hashesOfRecord(cached);
+        hashes.add(position.hash32 | 0);
         if (cached.record !== undefined)
-          live.push([recordKey(state.stateId, place, keyOf(cached.name)), cached]);
+          live.push([recordKey(state.stateId, position, fromKeyName(cached.name)), cached]);
       }
       for (const [key, { record }] of live.sort(byKey)) {
-        if (!this.take(rows, key, () => encodeRecord(record!))) continue;
+        if (!this.addRow(rows, key, () => encodeRecord(record!))) continue;
         const generation = generationOf(record);
         if (generation !== undefined)
           this.capturePages(generation, key.equals(this.from) ? this.cursor.page : 0);
@@ -104,15 +104,15 @@ export class UnwrittenRows {
     if (names.size === 0) return NO_OVERLAY;
     // Parsing a row's key costs more than hashing the row, so most rows are ruled out by their hash.
     const hides = (key: Buffer): boolean =>
-      hashes.has(key.readInt32BE(HASH32_OFFSET)) && names.has(nameOf(parseRecordKey(key).key));
+      hashes.has(key.readInt32BE(HASH32_OFFSET)) && names.has(toKeyName(parseRecordKey(key).key));
     return { rows, hides };
   }
 
   private firstPosition(): ScanPosition {
     const { isByRange } = this.state.order;
     if (this.from.length < recordRangeStart(0, '').length) return isByRange ? '' : 0;
-    const { key, place } = parseRecordKey(this.from);
-    return isByRange ? nameOf(key) : positionOf(place);
+    const { key, hashes: position } = parseRecordKey(this.from);
+    return isByRange ? toKeyName(key) : hashPosition(position);
   }
 
   private capturePages(generation: Generation, firstPage: number): void {
@@ -125,38 +125,38 @@ export class UnwrittenRows {
       // Encoded now, because a dirty page may be changed in place.
       const [key, value] = [pageKey(this.state.stateId, generation, page), encodePage(content)];
       rows.push([key, value]);
-      this.budget -= costOf(key, canonicalPage(page, value));
+      this.budget -= rowCost(key, canonicalPage(page, value));
     }
-    this.pagesByGeneration.set(generation.name, { rows, hides: (key) => pages.has(pageOfKey(key)) });
+    this.pagesByGeneration.set(generation.name, { rows, hides: (key) => pages.has(pageNumberOfKey(key)) });
   }
 
   private captureExpiries(): Overlay {
     const { state } = this;
     const names = new Set<string>();
-    const most = Math.ceil(this.budget / ROW_COST_BYTES) + 1;
+    const maxRows = Math.ceil(this.budget / ROW_COST_BYTES) + 1;
     const first = this.firstExpiry();
-    let earliest: Due[] = [];
-    let last: Due | undefined;
+    let earliest: ExpiryEntry[] = [];
+    let last: ExpiryEntry | undefined;
     for (const { name, record } of state.unwritten()) {
       names.add(name);
-      const expireAtMs = dueOf(record);
+      const expireAtMs = nextExpiryOf(record);
       if (expireAtMs === undefined) continue;
       const due = { expireAtMs, name };
       if (byTime(due, first) < 0 || (last !== undefined && byTime(due, last) > 0)) continue;
-      if (earliest.push(due) < 2 * most) continue;
-      earliest = earliest.sort(byTime).slice(0, most);
+      if (earliest.push(due) < 2 * maxRows) continue;
+      earliest = earliest.sort(byTime).slice(0, maxRows);
       last = earliest.at(-1);
     }
     const rows: Row[] = [];
-    for (const { expireAtMs, name } of earliest.sort(byTime).slice(0, most))
-      this.take(rows, expiryKey(state.stateId, expireAtMs, keyOf(name)), () => EMPTY);
-    return { rows, hides: (key) => names.has(nameOf(parseExpiryKey(key).key)) };
+    for (const { expireAtMs, name } of earliest.sort(byTime).slice(0, maxRows))
+      this.addRow(rows, expiryKey(state.stateId, expireAtMs, fromKeyName(name)), () => EMPTY);
+    return { rows, hides: (key) => names.has(toKeyName(parseExpiryKey(key).key)) };
   }
 
-  private firstExpiry(): Due {
+  private firstExpiry(): ExpiryEntry {
     if (this.from.compare(expiryRange(this.state.stateId).from) <= 0) return { expireAtMs: 0, name: '' };
     const { expireAtMs, key } = parseExpiryKey(this.from);
-    return { expireAtMs, name: nameOf(key) };
+    return { expireAtMs, name: toKeyName(key) };
   }
 
   private captureInternal(): Overlay {
@@ -165,18 +165,18 @@ export class UnwrittenRows {
     const rows: Row[] = [];
     for (const name of [...names].sort()) {
       const value = internal.get(name);
-      if (value !== undefined) this.take(rows, internalKey(stateId, name), () => value);
+      if (value !== undefined) this.addRow(rows, internalKey(stateId, name), () => value);
     }
     return { rows, hides: (key) => names.has(parseInternalKey(key)) };
   }
 
   /** Adds a row, unless it lies before the cursor or the budget is spent. As in the digest, the cursor's own row is free. */
-  private take(rows: Row[], key: Buffer, encode: () => Buffer): boolean {
+  private addRow(rows: Row[], key: Buffer, encode: () => Buffer): boolean {
     const order = key.compare(this.from);
     if (order < 0 || this.budget <= 0) return false;
     const value = encode();
     rows.push([key, value]);
-    if (order > 0) this.budget -= costOf(key, value);
+    if (order > 0) this.budget -= rowCost(key, value);
     return true;
   }
 }
@@ -185,6 +185,6 @@ function byKey([a]: readonly [Buffer, unknown], [b]: readonly [Buffer, unknown])
   return a.compare(b);
 }
 
-function byTime(a: Due, b: Due): number {
+function byTime(a: ExpiryEntry, b: ExpiryEntry): number {
   return a.expireAtMs - b.expireAtMs || (a.name < b.name ? -1 : a.name > b.name ? 1 : 0);
 }

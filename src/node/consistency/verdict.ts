@@ -6,7 +6,7 @@
  */
 import type { Mismatch } from '../../cluster/consistency.js';
 import type { MemberId } from '../../raft/message.js';
-import { nodeOf } from '../../slot/model/replica-descriptor.js';
+import { nodeIdOf } from '../../slot/model/replica-descriptor.js';
 
 /** The record of a mismatch that a slot's replicas keep until a later pass finds them all equal. */
 export interface Finding extends Omit<Mismatch, 'groupId'> {
@@ -34,23 +34,28 @@ export type Verdict =
   | { readonly kind: 'remind'; readonly finding: Finding }
   | { readonly kind: 'mismatch'; readonly finding: Finding };
 
-export function judge({ index, voters, hashes }: Comparison, earlier: Finding | undefined): Verdict {
-  const condemned = earlier?.condemned.filter((member) => voters.includes(member)) ?? [];
+export function compareDigests(
+  { index, voters, hashes }: Comparison,
+  previous: Finding | undefined,
+): Verdict {
+  const condemned = previous?.condemned.filter((member) => voters.includes(member)) ?? [];
   const compared = voters.filter((member) => hashes.has(member) && !condemned.includes(member));
-  const equalTo = (member: MemberId): readonly MemberId[] =>
+  const membersEqualTo = (member: MemberId): readonly MemberId[] =>
     compared.filter((other) => hashes.get(other) !== undefined && hashes.get(other) === hashes.get(member));
-  const isWitness = (member: MemberId): boolean => earlier?.witnesses?.includes(member) ?? true;
-  const majority = compared.map(equalTo).find((equal) => equal.filter(isWitness).length * 2 > voters.length);
-  if (compared.every((member) => equalTo(member).length === compared.length)) {
-    const mayRemind = condemned.length > 0 && majority !== undefined && earlier!.hasMajority;
-    return mayRemind ? { kind: 'remind', finding: earlier! } : { kind: 'equal' };
+  const isWitness = (member: MemberId): boolean => previous?.witnesses?.includes(member) ?? true;
+  const majority = compared
+    .map(membersEqualTo)
+    .find((equal) => equal.filter(isWitness).length * 2 > voters.length);
+  if (compared.every((member) => membersEqualTo(member).length === compared.length)) {
+    const mayRemind = condemned.length > 0 && majority !== undefined && previous!.hasMajority;
+    return mayRemind ? { kind: 'remind', finding: previous! } : { kind: 'equal' };
   }
   if (majority === undefined) {
     const witnesses = compared.length === voters.length ? [] : voters.filter(isWitness);
-    const nodeIds = compared.map(nodeOf);
+    const nodeIds = compared.map(nodeIdOf);
     return { kind: 'mismatch', finding: { index, hasMajority: false, nodeIds, condemned, witnesses } };
   }
-  const all = [...condemned, ...compared.filter((member) => !majority.includes(member))];
-  const finding = { index, hasMajority: true, nodeIds: all.map(nodeOf), condemned: all };
-  return { kind: 'mismatch', finding: { ...finding, witnesses: earlier?.witnesses } };
+  const toRebuild = [...condemned, ...compared.filter((member) => !majority.includes(member))];
+  const finding = { index, hasMajority: true, nodeIds: toRebuild.map(nodeIdOf), condemned: toRebuild };
+  return { kind: 'mismatch', finding: { ...finding, witnesses: previous?.witnesses } };
 }

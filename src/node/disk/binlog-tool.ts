@@ -4,34 +4,34 @@
 import { existsSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { type Inspection, inspectBinlog } from '../../storage/binlog/inspect.js';
-import { BINLOG_FOLDER } from '../../storage/binlog/segment.js';
+import { BINLOG_DIRECTORY } from '../../storage/binlog/segment.js';
 import type { Files } from '../../storage/files.js';
 import { nodeFiles } from '../../storage/node-files.js';
-import { type DumpFilter, type DumpLine, linesOf, textOfLine } from './binlog-dump.js';
+import { type DumpFilter, type DumpLine, formatDumpLine, frameToLines } from './binlog-dump.js';
 
-export { type DumpFilter, type DumpLine, type Inspection, textOfLine };
+export { type DumpFilter, type DumpLine, formatDumpLine, type Inspection };
 
 export function dumpBinlog(
-  folder: string,
+  directory: string,
   filter: DumpFilter,
   print: (line: DumpLine) => void,
 ): Promise<Inspection> {
-  return inspectBinlog(binlogAt(folder), (frame, segment) => {
-    for (const line of linesOf(frame, segment, filter)) print(line);
+  return inspectBinlog(locateBinlog(directory), (frame, segment) => {
+    for (const line of frameToLines(frame, segment, filter)) print(line);
   });
 }
 
 /** Checks all frames. Payloads are decoded too: a frame with a good checksum may still have invalid content. */
-export function verifyBinlog(folder: string): Promise<Inspection> {
-  return inspectBinlog(binlogAt(folder), (frame, segment) => void linesOf(frame, segment, {}));
+export function verifyBinlog(directory: string): Promise<Inspection> {
+  return inspectBinlog(locateBinlog(directory), (frame, segment) => void frameToLines(frame, segment, {}));
 }
 
-function binlogAt(folder: string): Files {
-  const path = resolve(folder);
-  const root = basename(path) === BINLOG_FOLDER ? dirname(path) : path;
-  if (!existsSync(join(root, BINLOG_FOLDER)))
+function locateBinlog(directory: string): Files {
+  const path = resolve(directory);
+  const root = basename(path) === BINLOG_DIRECTORY ? dirname(path) : path;
+  if (!existsSync(join(root, BINLOG_DIRECTORY)))
     throw new Error(
-      `no binlog in ${folder}: expected a node's data-dir, or the folder ${BINLOG_FOLDER} in it`,
+      `no binlog in ${directory}: expected a node's data-dir, or the folder ${BINLOG_DIRECTORY} in it`,
     );
   return nodeFiles(root);
 }

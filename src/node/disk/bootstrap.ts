@@ -10,24 +10,24 @@ import { join } from 'node:path';
 import { isManagerTable } from '../../cluster/manager-table.js';
 import type { Topology } from '../../cluster/topology.js';
 import { ownManagerAddress } from '../../rpc/placement/manager-addresses.js';
-import { type Membership, membershipAt } from '../../rpc/placement/startup-check.js';
-import { securityOf } from '../../rpc/security/credentials.js';
+import { fetchMembership, type Membership } from '../../rpc/placement/startup-check.js';
+import { loadSecurityFromSettings } from '../../rpc/security/credentials.js';
 import { type Env, pause } from '../../runtime/env.js';
-import { openProcessFolder } from '../../runtime/process.js';
+import { openProcessDirectory } from '../../runtime/process.js';
 import { systemEnv } from '../../runtime/system-env.js';
 import { nodeFiles } from '../../storage/node-files.js';
 import type { NodeConfig } from '../config/config.js';
 import { IDENTITY_FILE, TOPOLOGY_FILE } from '../identity/data-directory.js';
 import { readJson } from '../identity/json-files.js';
-import { addressOf } from './data-directory-check.js';
-import { foundIn } from './init-cluster.js';
+import { advertisedAddress } from './data-directory-check.js';
+import { writeInitialFiles } from './init-cluster.js';
 
-const ASK_EVERY_MS = 200;
+const POLL_INTERVAL_MS = 200;
 
-type Verdict = 'found' | 'join' | 'wait';
+type BootstrapDecision = 'found' | 'join' | 'wait';
 
 /** What the first node does, given the answers of all others. Pure. */
-export function verdictOn(others: readonly Membership[]): Verdict {
+export function decideBootstrap(others: readonly Membership[]): BootstrapDecision {
   if (others.some(({ state }) => state === 'member')) return 'join';
   return others.every(({ state }) => state === 'new') ? 'found' : 'wait';
 }
@@ -39,24 +39,24 @@ export async function bootstrap(config: NodeConfig, stopped: Promise<void>): Pro
     throw new Error(
       `data-dir ${config.dataDir} holds a cluster from \`talus restore\` or \`talus start\`, which a new cluster would ignore: run \`talus init\` or \`talus start\` on it, or choose another data-dir`,
     );
-  const folder = await openProcessFolder({ ...config, process: config.name });
+  const directory = await openProcessDirectory({ ...config, process: config.name });
   try {
-    const env = systemEnv(folder.log);
-    const verdict = await askOthers(config, env, stopped);
-    if (verdict === 'found')
+    const env = systemEnv(directory.log);
+    const decision = await pollOtherNodes(config, env, stopped);
+    if (decision === 'found')
       env.log.info(
         'cluster founded',
-        await foundIn(nodeFiles(config.dataDir), env.random, addressOf(config)),
+        await writeInitialFiles(nodeFiles(config.dataDir), env.random, advertisedAddress(config)),
       );
-    if (verdict === 'join') env.log.info('the other nodes have a cluster: this one joins it as a new node');
-    return verdict !== 'wait';
+    if (decision === 'join') env.log.info('the other nodes have a cluster: this one joins it as a new node');
+    return decision !== 'wait';
   } finally {
-    await folder.close();
+    await directory.close();
   }
 }
 
 /** A warning for the log if `bootstrap` is set, but the folder's cluster has a separate PM process, which `pm` then doesn't name. */
-export async function bootstrapNotes({ bootstrap, dataDir }: NodeConfig): Promise<readonly string[]> {
+export async function bootstrapWarnings({ bootstrap, dataDir }: NodeConfig): Promise<readonly string[]> {
   const topology = bootstrap ? await readJson<Topology>(nodeFiles(dataDir), TOPOLOGY_FILE) : undefined;
   if (topology === undefined || topology.tables.some(isManagerTable)) return [];
   return [
@@ -65,22 +65,26 @@ export async function bootstrapNotes({ bootstrap, dataDir }: NodeConfig): Promis
 }
 
 /** Asks until the answers decide; `wait` when the process is stopped before. */
-async function askOthers(config: NodeConfig, env: Env, stopped: Promise<void>): Promise<Verdict> {
-  const security = securityOf(config);
-  const [own, ...others] = config.pm;
-  const addresses = others.filter((address) => address !== own);
+async function pollOtherNodes(
+  config: NodeConfig,
+  env: Env,
+  stopped: Promise<void>,
+): Promise<BootstrapDecision> {
+  const security = loadSecurityFromSettings(config);
+  const [ownAddress, ...others] = config.pm;
+  const addresses = others.filter((address) => address !== ownAddress);
   let isStopped = false;
   void stopped.then(() => {
     isStopped = true;
   });
-  for (let logged = ''; !isStopped; await pause(env, ASK_EVERY_MS)) {
-    const answers = await Promise.all(addresses.map((address) => membershipAt(address, security, env)));
-    const verdict = verdictOn(answers);
-    if (verdict !== 'wait') return verdict;
-    const silent = answers.filter((answer) => answer.state === 'unknown');
-    const what = `the cluster is founded when all nodes are here: no answer from ${silent.map(({ address }) => address).join(', ')}`;
-    if (what !== logged) env.log.info('waiting', { what, why: silent[0]!.why });
-    logged = what;
+  for (let lastLogged = ''; !isStopped; await pause(env, POLL_INTERVAL_MS)) {
+    const replies = await Promise.all(addresses.map((address) => fetchMembership(address, security, env)));
+    const decision = decideBootstrap(replies);
+    if (decision !== 'wait') return decision;
+    const unreachable = replies.filter((reply) => reply.state === 'unknown');
+    const what = `the cluster is founded when all nodes are here: no answer from ${unreachable.map(({ address }) => address).join(', ')}`;
+    if (what !== lastLogged) env.log.info('waiting', { what, why: unreachable[0]!.why });
+    lastLogged = what;
   }
   return 'wait';
 }

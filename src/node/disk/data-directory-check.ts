@@ -6,17 +6,17 @@
  * the folder is checked; peers and PM get this start's number, and can refuse the node later.
  */
 import { FEATURE_LEVEL } from '../../cluster/features.js';
-import { placementRefusal } from '../../rpc/placement/startup-check.js';
+import { checkRegistration } from '../../rpc/placement/startup-check.js';
 import type { NodeAddress } from '../../rpc/placement/topology-wire.js';
-import { hostPort, securityOf } from '../../rpc/security/credentials.js';
+import { hostPort, loadSecurityFromSettings } from '../../rpc/security/credentials.js';
 import { exchangeAddresses } from '../../rpc/services/address-service.js';
-import { cloneRejection } from '../../rpc/transport/known-boots.js';
-import { refuseLiveOwner } from '../../runtime/directory-lock.js';
+import { formatCloneRejection } from '../../rpc/transport/known-boots.js';
+import { rejectIfDirectoryLocked } from '../../runtime/directory-lock.js';
 import { silentLog } from '../../runtime/env.js';
 import { systemEnv } from '../../runtime/system-env.js';
 import { nodeFiles } from '../../storage/node-files.js';
 import type { NodeConfig } from '../config/config.js';
-import { type FolderFacts, type Identity, readDataFolder } from '../identity/data-directory.js';
+import { type DataDirectoryInfo, type Identity, readDataDirectory } from '../identity/data-directory.js';
 import { REGISTRATION_FILE, readJson } from '../identity/json-files.js';
 import { readTopology } from '../topology/topology-file.js';
 
@@ -27,7 +27,7 @@ export interface Ports {
   readonly http: number;
 }
 
-export function portsOf({ port, clusterPort, peerPort, httpPort }: NodeConfig): Ports {
+export function resolvePorts({ port, clusterPort, peerPort, httpPort }: NodeConfig): Ports {
   return {
     resp: port,
     cluster: clusterPort ?? port + 100,
@@ -37,8 +37,8 @@ export function portsOf({ port, clusterPort, peerPort, httpPort }: NodeConfig): 
 }
 
 /** The node's address as PM publishes it. */
-export function addressOf(config: NodeConfig): NodeAddress {
-  const ports = portsOf(config);
+export function advertisedAddress(config: NodeConfig): NodeAddress {
+  const ports = resolvePorts(config);
   return {
     name: config.name,
     host: config.advertiseHost ?? config.host,
@@ -53,23 +53,30 @@ export function addressOf(config: NodeConfig): NodeAddress {
 }
 
 /** Rejects with one sentence for the operator when the node must not start. */
-export async function admitDataFolder(config: NodeConfig, address: NodeAddress): Promise<FolderFacts> {
+export async function checkDataDirectory(
+  config: NodeConfig,
+  address: NodeAddress,
+): Promise<DataDirectoryInfo> {
   const { dataDir, name, pm } = config;
-  await refuseLiveOwner(dataDir);
+  await rejectIfDirectoryLocked(dataDir);
   const files = nodeFiles(dataDir);
-  const facts = await readDataFolder(files, dataDir, name).catch(orNoFolder);
-  const { identity, boot = { number: 0, id: '' } } = facts;
-  if (identity === undefined) return facts;
+  const directoryInfo = await readDataDirectory(files, dataDir, name).catch(treatNonDirectoryAsEmpty);
+  const { identity, boot = { number: 0, id: '' } } = directoryInfo;
+  if (identity === undefined) return directoryInfo;
   const registration = await readJson<{ readonly key: string }>(files, REGISTRATION_FILE);
-  const asker = { addresses: pm, security: securityOf(config), env: systemEnv(silentLog) };
-  await rejectClone(config, identity, asker);
+  const clientOptions = {
+    addresses: pm,
+    security: loadSecurityFromSettings(config),
+    env: systemEnv(silentLog),
+  };
+  await rejectClone(config, identity, clientOptions);
   const registrationKey = registration?.key ?? '';
   // Send the feature level here too: without it the whole cluster would fall back to level 1 until the node registers.
-  const asked = { registrationKey, ...identity, address, boot, featureLevel: FEATURE_LEVEL };
-  const why = await placementRefusal(asker, asked);
-  if (why === undefined) return facts;
+  const request = { registrationKey, ...identity, address, boot, featureLevel: FEATURE_LEVEL };
+  const reason = await checkRegistration(clientOptions, request);
+  if (reason === undefined) return directoryInfo;
   throw new Error(
-    `data-dir ${dataDir} (node id ${identity.nodeId} of cluster ${identity.clusterId}) is refused by the placement manager: ${why}`,
+    `data-dir ${dataDir} (node id ${identity.nodeId} of cluster ${identity.clusterId}) is refused by the placement manager: ${reason}`,
   );
 }
 
@@ -77,19 +84,19 @@ export async function admitDataFolder(config: NodeConfig, address: NodeAddress):
 async function rejectClone(
   { dataDir, name }: NodeConfig,
   { clusterId, nodeId }: Identity,
-  caller: Parameters<typeof exchangeAddresses>[1],
+  clientOptions: Parameters<typeof exchangeAddresses>[1],
 ): Promise<void> {
   const topology = await readTopology(nodeFiles(dataDir));
   const recorded = topology?.nodes.find((node) => node.nodeId === nodeId);
   if (recorded === undefined) return;
   const address = hostPort(recorded.host, recorded.peerPort);
-  const running = await exchangeAddresses(address, caller);
+  const running = await exchangeAddresses(address, clientOptions);
   if (running?.clusterId === clusterId && running.nodeId === nodeId)
-    throw new Error(`data-dir ${dataDir} is rejected: ${cloneRejection(nodeId, name, address)}`);
+    throw new Error(`data-dir ${dataDir} is rejected: ${formatCloneRejection(nodeId, name, address)}`);
 }
 
 /** A path that is not a folder counts as an empty one here: opening the folder reports it. */
-function orNoFolder(why: NodeJS.ErrnoException): FolderFacts {
-  if (why.code !== 'ENOTDIR') throw why;
+function treatNonDirectoryAsEmpty(error: NodeJS.ErrnoException): DataDirectoryInfo {
+  if (error.code !== 'ENOTDIR') throw error;
   return { identity: undefined, boot: undefined };
 }

@@ -11,34 +11,34 @@ import type { MemberId } from '../../raft/message.js';
 import type { NodeId } from '../../rpc/transport/transport.js';
 import type { Env, Timer } from '../../runtime/env.js';
 import type { Checkpointer } from '../../slot/checkpoint/checkpointer.js';
-import { nodeOf } from '../../slot/model/replica-descriptor.js';
+import { nodeIdOf } from '../../slot/model/replica-descriptor.js';
 import type { Binlog } from '../../storage/binlog/binlog.js';
-import { AMPLE, type Space } from '../../storage/disk-space.js';
+import { DISK_OK, type DiskState } from '../../storage/disk-space.js';
 import type { NodeSlot } from '../node-slot.js';
 import type { Replicas } from '../replicas/replicas.js';
-import { handOver } from '../topology/members.js';
+import { startLeadershipTransfer } from '../topology/members.js';
 
-export interface DiskWatchParts {
+export interface DiskMonitorDeps {
   readonly env: Env;
-  readonly binlog: Pick<Binlog, 'purge' | 'sampleSpace' | 'sampleAfterMs'>;
+  readonly binlog: Pick<Binlog, 'purge' | 'sampleDiskState' | 'sampleAfterMs'>;
   readonly replicas: Pick<Replicas, 'all' | 'get' | 'diskPressure'>;
-  readonly checkpointer: Pick<Checkpointer, 'round' | 'setDiskLow'>;
+  readonly checkpointer: Pick<Checkpointer, 'runRound' | 'setDiskLow'>;
   readonly node: {
     isReachable(nodeId: NodeId): boolean;
     topology(): { desired(groupId: number): readonly MemberId[] | undefined };
     /** Sends the peers a heartbeat now. */
     sendHeartbeat(): void;
   };
-  readonly fatal: (why: unknown) => void;
+  readonly fatal: (reason: unknown) => void;
 }
 
 /** Interval of checkpoints while the disk is low; each round also removes garbage. */
-const CHECKPOINT_EVERY_MS = 1000;
+const CHECKPOINT_INTERVAL_MS = 1000;
 /** Time between two handover attempts of a slot. It takes no proposals during one, so a failing handover must not repeat constantly. */
-const HAND_OVER_EVERY_MS = 5000;
+const TRANSFER_INTERVAL_MS = 5000;
 
-/** Log messages, indexed by `Space`. */
-const WORDS: readonly string[] = [
+/** Log messages, indexed by `DiskState`. */
+const SPACE_MESSAGES: readonly string[] = [
   'the disk has room again',
   'the disk is nearly full: writes that take room are refused where no other node has any',
   'the disk is full but for the reserve: no writes',
@@ -48,24 +48,24 @@ const WORDS: readonly string[] = [
 /**
  * Samples the disk's space during startup, before DiskWatch runs, so that log writes waiting for room can go on. Returns a function that stops it.
  */
-export function sampleSpaceDuringStart({ env, binlog }: Pick<DiskWatchParts, 'env' | 'binlog'>): () => void {
+export function sampleSpaceDuringStart({ env, binlog }: Pick<DiskMonitorDeps, 'env' | 'binlog'>): () => void {
   let timer: Timer;
   const sample = (): void => {
-    void binlog.sampleSpace();
+    void binlog.sampleDiskState();
     timer = env.after(binlog.sampleAfterMs, sample);
   };
   sample();
   return () => timer.cancel();
 }
 
-export class DiskWatch {
+export class DiskMonitor {
   private timer: Timer | undefined;
   private closed = false;
-  private checkpointedMs = Number.NEGATIVE_INFINITY;
+  private lastCheckpointMs = Number.NEGATIVE_INFINITY;
   /** Time of the last attempt to hand over a replica's leadership. */
-  private readonly triedMs = new Map<number, number>();
+  private readonly lastTransferMs = new Map<number, number>();
 
-  constructor(private readonly parts: DiskWatchParts) {}
+  constructor(private readonly deps: DiskMonitorDeps) {}
 
   start(): void {
     void this.sample();
@@ -77,65 +77,65 @@ export class DiskWatch {
   }
 
   /** Carries out PM's orders to transfer leaderships, except to nodes with little space: the leadership would move back. */
-  transfer(orders: readonly TransferOrder[]): void {
-    const { node, replicas } = this.parts;
+  executeTransferOrders(orders: readonly TransferOrder[]): void {
+    const { node, replicas } = this.deps;
     for (const { groupId, toNodeId } of orders) {
       const slot = replicas.get(groupId);
-      const hasRoom = replicas.diskPressure.of(toNodeId) === AMPLE;
-      if (slot?.isLeader && hasRoom && node.isReachable(toNodeId)) slot.transferTo(toNodeId);
+      const hasFreeSpace = replicas.diskPressure.spaceOf(toNodeId) === DISK_OK;
+      if (slot?.isLeader && hasFreeSpace && node.isReachable(toNodeId)) slot.transferLeadershipTo(toNodeId);
     }
   }
 
   private async sample(): Promise<void> {
-    const { env, binlog, fatal } = this.parts;
-    const space = await binlog.sampleSpace();
+    const { env, binlog, fatal } = this.deps;
+    const space = await binlog.sampleDiskState();
     if (this.closed) return;
-    this.changed(space);
-    this.parts.checkpointer.setDiskLow(space !== AMPLE);
+    this.updateSpace(space);
+    this.deps.checkpointer.setDiskLow(space !== DISK_OK);
     void binlog.purge().catch(fatal);
-    if (space !== AMPLE) this.makeRoom();
+    if (space !== DISK_OK) this.reclaimSpace();
     this.timer = env.after(binlog.sampleAfterMs, () => void this.sample());
   }
 
-  private changed(space: Space): void {
-    const { env, replicas, node } = this.parts;
-    if (space === replicas.diskPressure.own) return;
-    replicas.diskPressure.own = space;
-    if (space === AMPLE) this.triedMs.clear();
-    if (space === AMPLE) env.log.info(WORDS[space]!, {});
-    else env.log.warn(WORDS[space]!, {});
+  private updateSpace(space: DiskState): void {
+    const { env, replicas, node } = this.deps;
+    if (space === replicas.diskPressure.localSpace) return;
+    replicas.diskPressure.localSpace = space;
+    if (space === DISK_OK) this.lastTransferMs.clear();
+    if (space === DISK_OK) env.log.info(SPACE_MESSAGES[space]!, {});
+    else env.log.warn(SPACE_MESSAGES[space]!, {});
     node.sendHeartbeat();
   }
 
-  private makeRoom(): void {
-    const { env, checkpointer, replicas } = this.parts;
+  private reclaimSpace(): void {
+    const { env, checkpointer, replicas } = this.deps;
     const nowMs = env.monotonicMs();
-    if (nowMs - this.checkpointedMs >= CHECKPOINT_EVERY_MS) {
-      this.checkpointedMs = nowMs;
-      void checkpointer.round();
+    if (nowMs - this.lastCheckpointMs >= CHECKPOINT_INTERVAL_MS) {
+      this.lastCheckpointMs = nowMs;
+      void checkpointer.runRound();
     }
-    for (const slot of replicas.all) if (slot.isLeader) this.handOver(slot);
+    for (const slot of replicas.all) if (slot.isLeader) this.moveLeadershipAway(slot);
   }
 
   /** Hands the leadership over to the member whose node has the most space, if that is more than here. */
-  private handOver(slot: NodeSlot): void {
-    const { env, node, replicas } = this.parts;
+  private moveLeadershipAway(slot: NodeSlot): void {
+    const { env, node, replicas } = this.deps;
     const { diskPressure } = replicas;
-    const triedMs = this.triedMs.get(slot.replicaId) ?? Number.NEGATIVE_INFINITY;
-    if (env.monotonicMs() - triedMs < HAND_OVER_EVERY_MS) return;
+    const lastTransferMs = this.lastTransferMs.get(slot.replicaId) ?? Number.NEGATIVE_INFINITY;
+    if (env.monotonicMs() - lastTransferMs < TRANSFER_INTERVAL_MS) return;
     const desired = node.topology().desired(slot.descriptor.groupId);
-    for (let space: number = AMPLE; space < diskPressure.own; space++) {
-      const may = (nodeId: NodeId): boolean =>
-        diskPressure.of(nodeId) === space && node.isReachable(nodeId) && keepsUp(slot, nodeId);
-      handOver(slot, desired, may);
+    for (let space: number = DISK_OK; space < diskPressure.localSpace; space++) {
+      const isCandidate = (nodeId: NodeId): boolean =>
+        diskPressure.spaceOf(nodeId) === space && node.isReachable(nodeId) && isReplicating(slot, nodeId);
+      startLeadershipTransfer(slot, desired, isCandidate);
       if (slot.status.transferringTo === 0) continue;
-      this.triedMs.set(slot.replicaId, env.monotonicMs());
+      this.lastTransferMs.set(slot.replicaId, env.monotonicMs());
       return;
     }
   }
 }
 
 /** Whether the member is up to date: one that lags would not catch up before the attempt ends. */
-function keepsUp(slot: NodeSlot, nodeId: NodeId): boolean {
-  return slot.raft.peers.some(({ id, state }) => nodeOf(id) === nodeId && state === 'replicate');
+function isReplicating(slot: NodeSlot, nodeId: NodeId): boolean {
+  return slot.raft.peers.some(({ id, state }) => nodeIdOf(id) === nodeId && state === 'replicate');
 }

@@ -8,25 +8,25 @@ import { writeFileSync } from 'node:fs';
 import { access, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Env, pause } from '../../runtime/env.js';
-import { isDamage } from '../../storage/corruption.js';
+import { isCorruption } from '../../storage/corruption.js';
 import type { Engine } from '../../storage/engine/engine.js';
-import { openEngineFolder, putEngineAside, scrubTables } from '../../storage/engine/engine-directory.js';
+import { openEngineDirectory, quarantineEngine, scrubTables } from '../../storage/engine/engine-directory.js';
 import type { LevelEngineOptions } from '../../storage/engine/level-engine.js';
-import { lowerCompaction, useUpMaps } from '../../storage/engine/level-process.js';
+import { exhaustMmapLimit, lowerCompactionPriority } from '../../storage/engine/level-process.js';
 import type { Files } from '../../storage/files.js';
-import { DAMAGE_FILE } from '../replicas/corrupt-replicas.js';
+import { CORRUPTION_FILE } from '../replicas/corrupt-replicas.js';
 
 /** How a node's engine is opened. */
-export interface EngineFolder {
+export interface EngineOpener {
   openEngine(): Promise<Engine>;
   /** Puts the present engine aside, and makes an empty one. */
-  renewEngine(): Promise<Engine>;
+  replaceEngine(): Promise<Engine>;
 }
 
 /** The storage of a node process. */
 export interface NodeDisk {
   readonly files: Files;
-  engine(env: Env, fatal: (why: unknown) => void): EngineFolder;
+  engine(env: Env, fatal: (error: unknown) => void): EngineOpener;
 }
 
 /** Pause between two tables of about 2 MiB: some 40 MiB/s. */
@@ -35,57 +35,57 @@ const SCRUB_PAUSE_MS = 50;
 const SUSPECT_FILE = 'engine.suspect';
 
 /** Called when damage in the engine stops the process. The file is not synced: if it is lost, the damage is found again. */
-export function suspectEngine(dataDir: string): void {
+export function markEngineSuspect(dataDir: string): void {
   writeFileSync(join(dataDir, SUSPECT_FILE), '');
 }
 
-export function engineOf(
+export function createEngineOpener(
   dataDir: string,
   options: LevelEngineOptions,
   env: Env,
-  fatal: (why: unknown) => void,
-): EngineFolder {
+  fatal: (error: unknown) => void,
+): EngineOpener {
   const path = join(dataDir, 'engine');
   let closed = false;
   const scrub = async (tables: readonly string[]): Promise<void> => {
-    const rest = (): Promise<void> => pause(env, SCRUB_PAUSE_MS);
-    await scrubTables(path, tables, rest, () => closed);
+    const pauseBetweenTables = (): Promise<void> => pause(env, SCRUB_PAUSE_MS);
+    await scrubTables(path, tables, pauseBetweenTables, () => closed);
     if (tables.length > 0 && !closed)
       env.log.info('all tables of the engine are whole', { tables: tables.length });
   };
-  const aside = join(dataDir, 'engine-process');
-  const warnOf = (what: string) => (why: unknown) => env.log.warn(what, { why: String(why) });
-  const unmap = (): Promise<void> =>
-    useUpMaps(aside).catch(warnOf('tables of the engine are mapped into memory'));
+  const scratchPath = join(dataDir, 'engine-process');
+  const warnOnError = (message: string) => (error: unknown) => env.log.warn(message, { why: String(error) });
+  const disableMmap = (): Promise<void> =>
+    exhaustMmapLimit(scratchPath).catch(warnOnError('tables of the engine are mapped into memory'));
   const onRepaired = (rows: number): void =>
     env.log.info('rewrote engine rows that an earlier release may have left at risk of stale reads', {
       rows,
     });
   const open = async (suspect: boolean): Promise<Engine> => {
-    const { engine, unchecked } = await openEngineFolder(path, {
+    const { engine, unchecked } = await openEngineDirectory(path, {
       ...options,
-      onLargeTables: unmap,
+      onLargeTables: disableMmap,
       onRepaired,
       suspect,
     });
-    void scrub(unchecked).catch((why) => {
-      if (isDamage(why)) env.log.error('the engine is damaged', { damage: why.message });
-      fatal(why);
+    void scrub(unchecked).catch((error) => {
+      if (isCorruption(error)) env.log.error('the engine is damaged', { damage: error.message });
+      fatal(error);
     });
     return engine;
   };
   return {
     openEngine: async () => {
-      await lowerCompaction(aside).catch(warnOf('the engine compacts at full priority'));
+      await lowerCompactionPriority(scratchPath).catch(warnOnError('the engine compacts at full priority'));
       const suspect =
-        (await exists(join(dataDir, DAMAGE_FILE))) || (await exists(join(dataDir, SUSPECT_FILE)));
+        (await exists(join(dataDir, CORRUPTION_FILE))) || (await exists(join(dataDir, SUSPECT_FILE)));
       const engine = await open(suspect);
       await rm(join(dataDir, SUSPECT_FILE), { force: true });
       return engine;
     },
-    renewEngine: async () => {
+    replaceEngine: async () => {
       closed = true;
-      env.log.warn('the damaged engine was put aside', { folder: await putEngineAside(path) });
+      env.log.warn('the damaged engine was put aside', { folder: await quarantineEngine(path) });
       closed = false;
       return open(false);
     },

@@ -11,53 +11,57 @@ import { FEATURE_LEVEL } from '../../cluster/features.js';
 import { managerTable } from '../../cluster/manager-table.js';
 import type { Topology } from '../../cluster/topology.js';
 import type { NodeAddress } from '../../rpc/placement/topology-wire.js';
-import { refuseLiveOwner } from '../../runtime/directory-lock.js';
+import { rejectIfDirectoryLocked } from '../../runtime/directory-lock.js';
 import { silentLog } from '../../runtime/env.js';
-import { openProcessFolder } from '../../runtime/process.js';
+import { openProcessDirectory } from '../../runtime/process.js';
 import type { Random } from '../../runtime/random.js';
 import { systemEnv } from '../../runtime/system-env.js';
 import type { Files } from '../../storage/files.js';
 import { nodeFiles } from '../../storage/node-files.js';
 import type { NodeConfig } from '../config/config.js';
-import { IDENTITY_FILE, type Identity, identityRow, TOPOLOGY_FILE } from '../identity/data-directory.js';
-import { readJson, registrationKey, writeJson } from '../identity/json-files.js';
-import { addressOf } from './data-directory-check.js';
+import { IDENTITY_FILE, type Identity, TOPOLOGY_FILE, toStoredIdentity } from '../identity/data-directory.js';
+import { loadOrCreateRegistrationKey, readJson, writeJson } from '../identity/json-files.js';
+import { advertisedAddress } from './data-directory-check.js';
 
 const FIRST_NODE_ID = 1;
 const FIRST_GROUP_ID = 1;
 
 /** Rejects with one sentence when the folder belongs to a node already. The node that runs there next is the first of a new cluster. */
-export async function foundCluster(config: NodeConfig): Promise<Identity> {
+export async function initCluster(config: NodeConfig): Promise<Identity> {
   const { dataDir, name } = config;
   if (!config.manager) throw new Error('manager: expected true, as the first node carries the manager');
-  await refuseLiveOwner(dataDir);
-  const folder = await openProcessFolder({ ...config, process: name });
+  await rejectIfDirectoryLocked(dataDir);
+  const directory = await openProcessDirectory({ ...config, process: name });
   try {
     const files = nodeFiles(dataDir);
-    const known = await readJson<Identity>(files, IDENTITY_FILE);
-    if (known !== undefined) {
-      const whose = `node ${known.nodeId} of cluster ${known.clusterId}`;
-      throw new Error(`data-dir ${dataDir} belongs to ${whose}: a new cluster needs an empty one`);
+    const existing = await readJson<Identity>(files, IDENTITY_FILE);
+    if (existing !== undefined) {
+      const owner = `node ${existing.nodeId} of cluster ${existing.clusterId}`;
+      throw new Error(`data-dir ${dataDir} belongs to ${owner}: a new cluster needs an empty one`);
     }
-    const identity = await foundIn(files, systemEnv(silentLog).random, addressOf(config));
-    folder.log.info('cluster founded', identity);
+    const identity = await writeInitialFiles(files, systemEnv(silentLog).random, advertisedAddress(config));
+    directory.log.info('cluster founded', identity);
     return identity;
   } finally {
-    await folder.close();
+    await directory.close();
   }
 }
 
 /** Writes the files, the identity last: a folder without it belongs to no node, and may be founded again. */
-export async function foundIn(files: Files, random: Random, address: NodeAddress): Promise<Identity> {
+export async function writeInitialFiles(
+  files: Files,
+  random: Random,
+  address: NodeAddress,
+): Promise<Identity> {
   const clusterId = Array.from({ length: 4 }, () => random.u32().toString(16).padStart(8, '0')).join('');
   const identity = { clusterId, nodeId: FIRST_NODE_ID };
-  await registrationKey(files, random);
-  await writeJson(files, TOPOLOGY_FILE, firstTopology(clusterId, address));
-  await writeJson(files, IDENTITY_FILE, identityRow(identity, address.name));
+  await loadOrCreateRegistrationKey(files, random);
+  await writeJson(files, TOPOLOGY_FILE, initialTopology(clusterId, address));
+  await writeJson(files, IDENTITY_FILE, toStoredIdentity(identity, address.name));
   return identity;
 }
 
-function firstTopology(clusterId: string, address: NodeAddress): Topology {
+function initialTopology(clusterId: string, address: NodeAddress): Topology {
   const table = managerTable(DATABASES_MAX, FIRST_GROUP_ID, FIRST_NODE_ID);
   const node = { nodeId: FIRST_NODE_ID, ...address };
   return { clusterId, epoch: 1, featureLevel: FEATURE_LEVEL, nodes: [node], tables: [table] };

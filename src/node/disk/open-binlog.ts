@@ -1,21 +1,25 @@
 /** Opens a node's binlog and logs any damage. Segments of which only the catalogue was read are checked in the background. */
-import { nextTurn, pause } from '../../runtime/env.js';
+import { pause, yieldToEventLoop } from '../../runtime/env.js';
 import type { BinlogOptions } from '../../storage/binlog/binlog.js';
 import { type OpenedBinlog, openBinlog, type ReplicaIdentity } from '../../storage/binlog/recovery.js';
-import type { NodeWorld } from '../runtime.js';
+import type { NodeRuntime } from '../runtime.js';
 
 /** Pause after each 4 MiB: some 40 MiB/s, and a tenth of a core. */
 const SCRUB_PAUSE_MS = 100;
 
 export async function openNodeBinlog(
-  { env, files, fatal }: NodeWorld,
-  options: Omit<BinlogOptions, 'nextTurn'>,
+  { env, files, fatal }: NodeRuntime,
+  options: Omit<BinlogOptions, 'yieldToEventLoop'>,
   appliedIndexOf: (replica: ReplicaIdentity) => number,
 ): Promise<OpenedBinlog> {
-  const opened = await openBinlog(files, { ...options, nextTurn: () => nextTurn(env) }, appliedIndexOf);
-  const { tornBytes, damage } = opened;
+  const opened = await openBinlog(
+    files,
+    { ...options, yieldToEventLoop: () => yieldToEventLoop(env) },
+    appliedIndexOf,
+  );
+  const { tornBytes, corruption } = opened;
   if (tornBytes > 0) env.log.info('cut off a last batch that nobody was promised', { tornBytes });
-  for (const place of damage) env.log.error('the binlog is damaged', { place });
+  for (const place of corruption) env.log.error('the binlog is damaged', { place });
   opened
     .scrub(() => pause(env, SCRUB_PAUSE_MS))
     .then((segments) => {

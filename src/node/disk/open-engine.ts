@@ -8,62 +8,62 @@
  */
 
 import { readStoredStates, type StoredStates } from '../../slot/checkpoint/stored-states.js';
-import { PartedEngine } from '../../slot/engine/range-mapped-engine.js';
-import { isDamage } from '../../storage/corruption.js';
-import { sealEngine } from '../../storage/engine/checksum-engine.js';
+import { RangeMappedEngine } from '../../slot/engine/range-mapped-engine.js';
+import { isCorruption } from '../../storage/corruption.js';
+import { openChecksumEngine } from '../../storage/engine/checksum-engine.js';
 import type { Engine } from '../../storage/engine/engine.js';
 import { IDENTITY_FILE, type Identity } from '../identity/data-directory.js';
 import { readJson } from '../identity/json-files.js';
-import { DamageNotes, loneGroups } from '../replicas/corrupt-replicas.js';
-import type { NodeWorld } from '../runtime.js';
+import { CorruptionLog, findSoleReplicas } from '../replicas/corrupt-replicas.js';
+import type { NodeRuntime } from '../runtime.js';
 import { readTopology } from '../topology/topology-file.js';
 import { TopologyView } from '../topology/topology-view.js';
 
 export interface OpenedEngine {
-  readonly engine: PartedEngine;
+  readonly engine: RangeMappedEngine;
   readonly states: StoredStates;
   /** Damage that the node found during its last run. */
-  readonly notes: DamageNotes;
+  readonly notes: CorruptionLog;
 }
 
-export async function openNodeEngine(world: NodeWorld): Promise<OpenedEngine> {
-  const notes = new DamageNotes(world.files);
+export async function openNodeEngine(runtime: NodeRuntime): Promise<OpenedEngine> {
+  const notes = new CorruptionLog(runtime.files);
   await notes.load();
-  return { ...(await openOrRenew(world)), notes };
+  return { ...(await openOrReplace(runtime)), notes };
 }
 
-async function openOrRenew(world: NodeWorld): Promise<Omit<OpenedEngine, 'notes'>> {
+async function openOrReplace(runtime: NodeRuntime): Promise<Omit<OpenedEngine, 'notes'>> {
   try {
-    return await openAndRead(() => world.openEngine());
-  } catch (why) {
-    if (!isDamage(why) || world.renewEngine === undefined) throw why;
-    await refuseLastCopies(world, why);
-    const { renewEngine } = world;
-    world.env.log.error('the engine is damaged; a fresh one takes its place', { damage: why.message });
-    return openAndRead(() => renewEngine());
+    return await openAndRead(() => runtime.openEngine());
+  } catch (error) {
+    if (!isCorruption(error) || runtime.replaceEngine === undefined) throw error;
+    await requireNoSoleReplicas(runtime, error);
+    const { replaceEngine } = runtime;
+    runtime.env.log.error('the engine is damaged; a fresh one takes its place', { damage: error.message });
+    return openAndRead(() => replaceEngine());
   }
 }
 
 async function openAndRead(open: () => Promise<Engine>): Promise<Omit<OpenedEngine, 'notes'>> {
   const raw = await open();
   try {
-    const engine = await PartedEngine.open(await sealEngine(raw));
+    const engine = await RangeMappedEngine.open(await openChecksumEngine(raw));
     return { engine, states: await readStoredStates(engine) };
-  } catch (why) {
+  } catch (error) {
     await raw.close();
-    throw why;
+    throw error;
   }
 }
 
-async function refuseLastCopies({ files }: NodeWorld, why: Error): Promise<void> {
+async function requireNoSoleReplicas({ files }: NodeRuntime, error: Error): Promise<void> {
   const identity = await readJson<Identity>(files, IDENTITY_FILE);
   const topology = await readTopology(files);
   if (identity === undefined || topology === undefined) return;
-  const lone = loneGroups(new TopologyView(topology), identity.nodeId);
-  const [first] = lone;
+  const soleReplicas = findSoleReplicas(new TopologyView(topology), identity.nodeId);
+  const [first] = soleReplicas;
   if (first === undefined) return;
   throw new Error(
-    `the engine is damaged (${why.message}), and ${lone.length} slots have their only copy in it, ` +
+    `the engine is damaged (${error.message}), and ${soleReplicas.length} slots have their only copy in it, ` +
       `${first.slot} of table ${first.table.name} first: nothing was changed. Bring the file back, or move the folder engine away ` +
       'to go on without them',
   );

@@ -14,12 +14,12 @@ import type { Files } from '../../storage/files.js';
 import { readJson, writeJson } from './json-files.js';
 
 /** Raised with any format in the folder that an earlier program can't read. Format 1 had no number. */
-export const FOLDER_FORMAT = 2;
+export const DIRECTORY_FORMAT = 2;
 
 export const IDENTITY_FILE = 'identity.json';
 export const BOOT_FILE = 'boot.json';
 export const TOPOLOGY_FILE = 'topology.json';
-export const TOPOLOGY_CHANGES_FOLDER = 'topology-changes';
+export const TOPOLOGY_CHANGES_DIRECTORY = 'topology-changes';
 
 export interface Identity {
   readonly clusterId: string;
@@ -31,7 +31,7 @@ export interface StoredIdentity extends Identity {
   readonly name?: string;
 }
 
-export interface FolderFacts {
+export interface DataDirectoryInfo {
   /** The node's identity; undefined: the folder belongs to no node yet. */
   readonly identity: Identity | undefined;
   /** The previous start's number. */
@@ -39,35 +39,43 @@ export interface FolderFacts {
 }
 
 /** Reads only. Rejects with one sentence for the operator. */
-export async function readDataFolder(files: Files, folder: string, name: string): Promise<FolderFacts> {
+export async function readDataDirectory(
+  files: Files,
+  directory: string,
+  name: string,
+): Promise<DataDirectoryInfo> {
   const stored = await readJson<StoredIdentity>(files, IDENTITY_FILE);
   const boot = await readJson<Boot>(files, BOOT_FILE);
   if (stored === undefined) return { identity: undefined, boot };
   const { clusterId, nodeId, format = 1 } = stored;
-  if (format !== FOLDER_FORMAT) {
-    const whose = format > FOLDER_FORMAT ? 'a newer' : 'an older';
+  if (format !== DIRECTORY_FORMAT) {
+    const age = format > DIRECTORY_FORMAT ? 'a newer' : 'an older';
     throw new Error(
-      `data-dir ${folder} is of format ${format}, this program reads format ${FOLDER_FORMAT}: ${whose} version of Talus wrote it`,
+      `data-dir ${directory} is of format ${format}, this program reads format ${DIRECTORY_FORMAT}: ${age} version of Talus wrote it`,
     );
   }
   if (stored.name !== undefined && stored.name !== name) {
     throw new Error(
-      `data-dir ${folder} belongs to node ${stored.name} (id ${nodeId} of cluster ${clusterId}), this is ${name}: ` +
-        `set another data-dir, or change the name in ${join(folder, IDENTITY_FILE)} if the node is to be renamed`,
+      `data-dir ${directory} belongs to node ${stored.name} (id ${nodeId} of cluster ${clusterId}), this is ${name}: ` +
+        `set another data-dir, or change the name in ${join(directory, IDENTITY_FILE)} if the node is to be renamed`,
     );
   }
   return { identity: { clusterId, nodeId }, boot };
 }
 
 /** The identity as it is written to the file. */
-export function identityRow({ clusterId, nodeId }: Identity, name: string | undefined): StoredIdentity {
-  return { format: FOLDER_FORMAT, clusterId, nodeId, ...(name !== undefined && { name }) };
+export function toStoredIdentity({ clusterId, nodeId }: Identity, name: string | undefined): StoredIdentity {
+  return { format: DIRECTORY_FORMAT, clusterId, nodeId, ...(name !== undefined && { name }) };
 }
 
 /** Gives this start a number of its own, which is durable when it resolves. */
-export async function raiseBoot(files: Files, last: Boot | undefined, random: Random): Promise<Boot> {
+export async function incrementBootCounter(
+  files: Files,
+  previous: Boot | undefined,
+  random: Random,
+): Promise<Boot> {
   const id = Array.from({ length: 2 }, () => random.u32().toString(16).padStart(8, '0')).join('');
-  const boot = { number: (last?.number ?? 0) + 1, id };
+  const boot = { number: (previous?.number ?? 0) + 1, id };
   await writeJson(files, BOOT_FILE, boot);
   return boot;
 }

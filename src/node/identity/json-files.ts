@@ -7,67 +7,67 @@ import { isDiskFull } from '../../storage/disk-full.js';
 import type { Files } from '../../storage/files.js';
 
 export const REGISTRATION_FILE = 'registration.json';
-const ROOM_CHECK_MS = 500;
+const DISK_FULL_RETRY_MS = 500;
 
 export async function readJson<T>(files: Files, path: string): Promise<T | undefined> {
-  const bytes = await files.readWhole(path);
+  const bytes = await files.readFile(path);
   if (bytes === undefined) return undefined;
   try {
     return JSON.parse(bytes.toString()) as T;
-  } catch (why) {
+  } catch (error) {
     throw new Error(
-      `${path} is damaged (${(why as Error).message}): bring it back, or give the node an empty data-dir`,
+      `${path} is damaged (${(error as Error).message}): bring it back, or give the node an empty data-dir`,
     );
   }
 }
 
 /** Writes a file; it is durable when it resolves. */
 export function writeJson(files: Files, path: string, value: object): Promise<void> {
-  return files.writeWhole(path, jsonBytes(value));
+  return files.writeFileAtomic(path, encodeJson(value));
 }
 
-export function jsonBytes(value: object): Buffer {
-  return Buffer.from(`${textOf(value)}\n`);
+export function encodeJson(value: object): Buffer {
+  return Buffer.from(`${formatJson(value)}\n`);
 }
 
 /** Values at this depth are written on one line, so that a topology of ten thousand slots has that many lines and not ten times as many. */
-const DEPTH_IN_LINES = 4;
+const INLINE_DEPTH = 4;
 
 /** JSON for people. */
-function textOf(value: unknown, depth = 0): string {
-  if (depth === DEPTH_IN_LINES || typeof value !== 'object' || value === null) return JSON.stringify(value);
+function formatJson(value: unknown, depth = 0): string {
+  if (depth === INLINE_DEPTH || typeof value !== 'object' || value === null) return JSON.stringify(value);
   const isList = Array.isArray(value);
-  const parts = isList
-    ? value.map((one) => textOf(one, depth + 1))
+  const items = isList
+    ? value.map((item) => formatJson(item, depth + 1))
     : Object.entries(value)
-        .filter(([, one]) => one !== undefined)
-        .map(([name, one]) => `${JSON.stringify(name)}: ${textOf(one, depth + 1)}`);
+        .filter(([, item]) => item !== undefined)
+        .map(([name, item]) => `${JSON.stringify(name)}: ${formatJson(item, depth + 1)}`);
   const [open, close] = isList ? '[]' : '{}';
-  if (parts.length === 0) return `${open}${close}`;
-  const margin = `\n${'  '.repeat(depth)}`;
-  return `${open}${margin}  ${parts.join(`,${margin}  `)}${margin}${close}`;
+  if (items.length === 0) return `${open}${close}`;
+  const indent = `\n${'  '.repeat(depth)}`;
+  return `${open}${indent}  ${items.join(`,${indent}  `)}${indent}${close}`;
 }
 
-/** Returns a function that runs the write of a file, and retries it while the disk is full, until `isOver` is true. */
-export function fileKeeper(
+/** Returns a function that runs the write of a file, and retries it while the disk is full, until `isClosed` is true. */
+export function createRetryingWriter(
   env: Env,
-  isOver: () => boolean,
+  isClosed: () => boolean,
 ): (path: string, write: () => Promise<void>) => Promise<void> {
   return async (path, write) => {
-    while (!isOver()) {
+    while (!isClosed()) {
       try {
         return await write();
-      } catch (why) {
-        if (!isDiskFull(why)) throw why;
+      } catch (error) {
+        if (!isDiskFull(error)) throw error;
         env.log.warn('a file waits for room on the disk', { path });
       }
-      await pause(env, ROOM_CHECK_MS);
+      await pause(env, DISK_FULL_RETRY_MS);
     }
   };
 }
 
 /** The key by which PM recognizes a node that was given an identity, but never got the answer. Made once. */
-export async function registrationKey(files: Files, random: Random): Promise<string> {
+export async function loadOrCreateRegistrationKey(files: Files, random: Random): Promise<string> {
   const existing = await readJson<{ readonly key: string }>(files, REGISTRATION_FILE);
   if (existing !== undefined) return existing.key;
   const key = Array.from({ length: 4 }, () => random.u32().toString(16).padStart(8, '0')).join('');

@@ -12,16 +12,16 @@ export const ROLLED_BACK_FILE = 'rolled-back.json';
 
 type Replica = Pick<NodeSlot, 'raft' | 'leaderNodeId'>;
 
-const WAITING =
+const CATCHING_UP_WARNING =
   'may have been rolled back to an earlier state of its disk: until its replicas have caught up, they vote only when all other replicas are up';
-const TOO_LATE =
+const DETECTED_LATE_WARNING =
   'was rolled back to an earlier state of its disk, and may have voted before a peer noticed: acknowledged writes may be lost. ' +
   'Check your data, then restart the node to clear this warning';
 
 export class RollbackGuard {
   /** The node's replicas; set when they are created. */
   replicas: { readonly all: Iterable<Replica> } = { all: [] };
-  private isTooLate = false;
+  private wasDetectedLate = false;
   private writing: Promise<void> = Promise.resolve();
 
   private constructor(
@@ -32,20 +32,20 @@ export class RollbackGuard {
 
   static async read(files: Files, env: Pick<Env, 'log'>): Promise<RollbackGuard> {
     const stored = await readJson<{ readonly evidence: string }>(files, ROLLED_BACK_FILE);
-    if (stored !== undefined) env.log.warn(`this node ${WAITING}`, stored);
+    if (stored !== undefined) env.log.warn(`this node ${CATCHING_UP_WARNING}`, stored);
     return new RollbackGuard(files, env, stored !== undefined);
   }
 
   /** The rest of a sentence about this node, for `talus status`; empty if all is well. */
   get warning(): string {
-    if (this.isTooLate) return TOO_LATE;
-    return this.isActive ? WAITING : '';
+    if (this.wasDetectedLate) return DETECTED_LATE_WARNING;
+    return this.isActive ? CATCHING_UP_WARNING : '';
   }
 
   /** Takes effect at once, and resolves when it is durable. */
   activate(evidence: string): Promise<void> {
     const replicas = [...this.replicas.all];
-    this.isTooLate ||= !this.isActive && replicas.some(({ leaderNodeId }) => leaderNodeId !== 0);
+    this.wasDetectedLate ||= !this.isActive && replicas.some(({ leaderNodeId }) => leaderNodeId !== 0);
     this.isActive = true;
     for (const replica of replicas) replica.raft.guardVote();
     this.env.log.error(`this node ${this.warning}`, { evidence });
@@ -53,7 +53,7 @@ export class RollbackGuard {
   }
 
   /** Must be called for each replica that is opened or created: a new one may belong to a group that this node has forgotten. */
-  opened(replica: Replica): void {
+  onReplicaOpened(replica: Replica): void {
     if (this.isActive) replica.raft.guardVote();
   }
 
@@ -68,7 +68,9 @@ export class RollbackGuard {
   private write(work: () => Promise<void>): Promise<void> {
     this.writing = this.writing
       .then(work)
-      .catch((why) => this.env.log.warn(`${ROLLED_BACK_FILE} could not be updated`, { why: String(why) }));
+      .catch((reason) =>
+        this.env.log.warn(`${ROLLED_BACK_FILE} could not be updated`, { why: String(reason) }),
+      );
     return this.writing;
   }
 }

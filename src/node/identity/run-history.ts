@@ -40,7 +40,7 @@ export class RunHistory implements RunMarks {
   /** Called with the evidence, at most once for each start. */
   onRollback: (evidence: string) => void = () => {};
   private boot!: Boot;
-  private isChanged = false;
+  private isDirty = false;
   private needsTick = false;
   private saving: Promise<void> | undefined;
 
@@ -59,16 +59,16 @@ export class RunHistory implements RunMarks {
   }
 
   /** Whether the directory was copied from a node that had not stopped cleanly. `last` and `bootFileId` describe `boot.json` before this start. */
-  isUncleanCopy(last: Boot | undefined, bootFileId: string | undefined): boolean {
-    const { runs, bootFileId: written } = this.stored;
-    return written !== undefined && runs.at(-1)?.id === last?.id && written !== bootFileId;
+  isUncleanCopy(previousBoot: Boot | undefined, bootFileId: string | undefined): boolean {
+    const { runs, bootFileId: storedFileId } = this.stored;
+    return storedFileId !== undefined && runs.at(-1)?.id === previousBoot?.id && storedFileId !== bootFileId;
   }
 
   /** Records this start. `bootFileId` identifies the `boot.json` that was just written. */
-  begin(boot: Boot, bootFileId: string | undefined, isRolledBack: boolean): Promise<void> {
+  recordBoot(boot: Boot, bootFileId: string | undefined, isRolledBack: boolean): Promise<void> {
     this.boot = boot;
     const runs = [...this.stored.runs.slice(1 - RUNS_MAX), { ...boot, tick: 0 }];
-    this.change({ runs, bootFileId, ...(isRolledBack && { rolledBackIn: boot.number }) });
+    this.update({ runs, bootFileId, ...(isRolledBack && { rolledBackIn: boot.number }) });
     return this.save();
   }
 
@@ -78,16 +78,16 @@ export class RunHistory implements RunMarks {
     if (this.saving !== undefined) return this.saving;
     if (this.needsTick) {
       const { runs } = this.stored;
-      this.change({ runs: [...runs.slice(0, -1), { ...this.boot, tick: runs.at(-1)!.tick + 1 }] });
+      this.update({ runs: [...runs.slice(0, -1), { ...this.boot, tick: runs.at(-1)!.tick + 1 }] });
       this.needsTick = false;
     }
     return this.save();
   }
 
   /** Records a clean stop, after which the directory may be moved or copied. */
-  async end(): Promise<void> {
+  async recordCleanShutdown(): Promise<void> {
     await this.saving;
-    this.change({ bootFileId: undefined });
+    this.update({ bootFileId: undefined });
     await this.save();
   }
 
@@ -95,10 +95,10 @@ export class RunHistory implements RunMarks {
     return this.stored.peers[peer];
   }
 
-  noteSeen(peer: number, mark: RunMark): void {
+  recordSeen(peer: number, mark: RunMark): void {
     const known = this.lastSeen(peer);
     if (known?.id !== mark.id || known.tick < mark.tick)
-      this.change({ peers: { ...this.stored.peers, [peer]: mark } });
+      this.update({ peers: { ...this.stored.peers, [peer]: mark } });
   }
 
   checkOwn(peer: number, seen: RunMark): void {
@@ -107,33 +107,33 @@ export class RunHistory implements RunMarks {
     if (runs.length === RUNS_MAX && seen.number < runs[0]!.number) return;
     const run = runs.find(({ id }) => id === seen.id);
     if (run !== undefined && run.tick >= seen.tick) return;
-    this.change({ rolledBackIn: this.boot.number });
+    this.update({ rolledBackIn: this.boot.number });
     this.onRollback(
       `node ${peer} has seen a later state of this data directory (start ${seen.number}, tick ${seen.tick})`,
     );
   }
 
-  private change(fields: Partial<StoredRuns>): void {
+  private update(fields: Partial<StoredRuns>): void {
     this.stored = { ...this.stored, ...fields };
-    this.isChanged = true;
+    this.isDirty = true;
   }
 
   /** A failure, such as a full disk, only delays the next mark: the write is retried with the next tick. */
   private save(): Promise<void> {
-    if (!this.isChanged) return Promise.resolve();
-    this.isChanged = false;
+    if (!this.isDirty) return Promise.resolve();
+    this.isDirty = false;
     const { stored } = this;
-    const saved = (): void => {
+    const onSaved = (): void => {
       if (this.own === stored.runs.at(-1)) return;
       this.own = stored.runs.at(-1);
       this.onAdvance();
     };
-    const failed = (why: unknown): void => {
-      this.isChanged = true;
-      this.env.log.debug(`${RUNS_FILE} could not be written`, { why: String(why) });
+    const onFailed = (error: unknown): void => {
+      this.isDirty = true;
+      this.env.log.debug(`${RUNS_FILE} could not be written`, { why: String(error) });
     };
     this.saving = writeJson(this.files, RUNS_FILE, stored)
-      .then(saved, failed)
+      .then(onSaved, onFailed)
       .finally(() => {
         this.saving = undefined;
       });
@@ -142,7 +142,7 @@ export class RunHistory implements RunMarks {
 }
 
 /** A value that changes when `boot.json` is copied, but not when it is renamed or its owner changes: its creation time, or else its inode number. */
-export async function bootFileIdIn(dataDir: string): Promise<string | undefined> {
+export async function readBootFileId(dataDir: string): Promise<string | undefined> {
   const stats = await stat(join(dataDir, BOOT_FILE), { bigint: true }).catch(() => undefined);
   return stats && (stats.birthtimeMs > 0n ? `created ${stats.birthtimeMs}` : `inode ${stats.ino}`);
 }

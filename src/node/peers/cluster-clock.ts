@@ -19,15 +19,15 @@ import {
 import type { Replicas } from '../replicas/replicas.js';
 import type { TopologyView } from '../topology/topology-view.js';
 
-const PROBE_EVERY_MS = 2000;
+const PROBE_INTERVAL_MS = 2000;
 /** An older sample is dropped: the peer's clock may have changed since. */
-const SAMPLE_AGE_MS_MAX = 3 * PROBE_EVERY_MS;
+const SAMPLE_AGE_MS_MAX = 3 * PROBE_INTERVAL_MS;
 /** How long a node that has just started, or whose clock has jumped, waits for the clocks of a majority. */
 const PENDING_MS = 2000;
 /** The wall clock has jumped if it has moved this far against the monotonic clock since the last tick. */
-const JUMP_MS = 500;
+const JUMP_THRESHOLD_MS = 500;
 
-export interface ClusterClockHost {
+export interface ClusterClockDeps {
   nodeId(): NodeId;
   nodes(): readonly Pick<NodeInfo, 'nodeId' | 'machine'>[];
   featureLevel(): number;
@@ -38,7 +38,7 @@ export interface ClusterClockHost {
 
 /** A wall clock minus this node's monotonic clock lies within these bounds. */
 interface Sample extends TimeBounds {
-  readonly takenMs: number;
+  readonly sampledAtMs: number;
 }
 
 export class ClusterClock {
@@ -51,19 +51,19 @@ export class ClusterClock {
   private probeDueMs = Number.NEGATIVE_INFINITY;
   private pendingUntilMs: number | undefined;
   /** The nodes for which `offsets` was computed; undefined if it has to be computed again. */
-  private computedFor: ReturnType<ClusterClockHost['nodes']> | undefined;
+  private computedFor: ReturnType<ClusterClockDeps['nodes']> | undefined;
   /** `offsets` when the slots were last checked. */
-  private checked: TimeBounds | undefined;
+  private lastCheckedOffsets: TimeBounds | undefined;
 
   constructor(
     private readonly env: Pick<Env, 'monotonicMs' | 'wallMs'>,
-    private readonly host: ClusterClockHost,
+    private readonly deps: ClusterClockDeps,
   ) {
     this.ownOffsetMs = env.wallMs() - env.monotonicMs();
   }
 
   /** Creates the clock of a node. */
-  static of(
+  static create(
     env: Env,
     node: { readonly nodeId: NodeId; readonly replicas: Replicas; topology(): TopologyView },
     transport: Pick<PeerTransport, 'send'>,
@@ -84,7 +84,7 @@ export class ClusterClock {
     if (!this.isEnabled) return 'local';
     this.pendingUntilMs ??= atMs + PENDING_MS;
     this.detectJump(atMs);
-    if (this.computedFor !== this.host.nodes()) this.compute();
+    if (this.computedFor !== this.deps.nodes()) this.compute();
     const { offsets } = this;
     if (offsets === undefined) return atMs < this.pendingUntilMs ? 'pending' : 'unknown';
     return { earliestMs: atMs + offsets.earliestMs, latestMs: atMs + offsets.latestMs };
@@ -103,10 +103,10 @@ export class ClusterClock {
     this.detectJump(nowMs);
     this.ownOffsetMs = this.env.wallMs() - nowMs;
     this.computedFor = undefined;
-    for (const [peer, { takenMs }] of this.samples)
-      if (nowMs - takenMs > SAMPLE_AGE_MS_MAX) this.samples.delete(peer);
+    for (const [peer, { sampledAtMs }] of this.samples)
+      if (nowMs - sampledAtMs > SAMPLE_AGE_MS_MAX) this.samples.delete(peer);
     const isDue = nowMs >= this.probeDueMs;
-    if (isDue) this.probeDueMs = nowMs + PROBE_EVERY_MS;
+    if (isDue) this.probeDueMs = nowMs + PROBE_INTERVAL_MS;
     for (const peer of this.peers()) if (isDue || !this.samples.has(peer)) this.probe(peer);
     this.checkSlots(isDue);
   }
@@ -115,7 +115,7 @@ export class ClusterClock {
     if (this.isEnabled) this.probe(peer);
   }
 
-  received(from: NodeId, message: ClockMessage): void {
+  onMessage(from: NodeId, message: ClockMessage): void {
     if (message.kind === 'reply') return this.addSample(from, message.sentMs, message.wallMs);
     if (message.kind === 'probe')
       return this.send(from, { kind: 'reply', sentMs: message.sentMs, wallMs: this.env.wallMs() });
@@ -125,7 +125,7 @@ export class ClusterClock {
   }
 
   private get isEnabled(): boolean {
-    return this.host.featureLevel() >= CLUSTER_CLOCK_LEVEL;
+    return this.deps.featureLevel() >= CLUSTER_CLOCK_LEVEL;
   }
 
   private addSample(peer: NodeId, sentMs: number, wallMs: number): void {
@@ -133,9 +133,9 @@ export class ClusterClock {
     this.detectJump(nowMs);
     if (sentMs < this.jumpedAtMs || sentMs > nowMs) return;
     // The reply has whole milliseconds, rounded down.
-    this.samples.set(peer, { earliestMs: wallMs - nowMs, latestMs: wallMs + 1 - sentMs, takenMs: nowMs });
+    this.samples.set(peer, { earliestMs: wallMs - nowMs, latestMs: wallMs + 1 - sentMs, sampledAtMs: nowMs });
     // Only a sample that contradicts the bounds can call for a step. The others are counted at the next tick.
-    if (this.offsets !== undefined && !isFar(wallMs - nowMs, this.offsets)) return;
+    if (this.offsets !== undefined && !exceedsStepThreshold(wallMs - nowMs, this.offsets)) return;
     this.computedFor = undefined;
     this.checkSlots(false);
   }
@@ -146,7 +146,7 @@ export class ClusterClock {
    */
   private detectJump(nowMs: number): void {
     const offsetMs = this.env.wallMs() - nowMs;
-    if (Math.abs(offsetMs - this.ownOffsetMs) < JUMP_MS) return;
+    if (Math.abs(offsetMs - this.ownOffsetMs) < JUMP_THRESHOLD_MS) return;
     this.ownOffsetMs = offsetMs;
     this.jumpedAtMs = Math.floor(nowMs);
     this.pendingUntilMs = nowMs + PENDING_MS;
@@ -160,29 +160,34 @@ export class ClusterClock {
 
   private checkSlots(isDue: boolean): void {
     if (this.computedFor === undefined) this.compute();
-    const { offsets, checked } = this;
+    const { offsets, lastCheckedOffsets } = this;
     if (offsets === undefined) return;
     const hasMoved =
-      checked === undefined || isFar(checked.earliestMs, offsets) || isFar(checked.latestMs, offsets);
+      lastCheckedOffsets === undefined ||
+      exceedsStepThreshold(lastCheckedOffsets.earliestMs, offsets) ||
+      exceedsStepThreshold(lastCheckedOffsets.latestMs, offsets);
     if (!isDue && !hasMoved) return;
-    this.checked = offsets;
-    this.host.checkSlots();
+    this.lastCheckedOffsets = offsets;
+    this.deps.checkSlots();
   }
 
   private compute(): void {
-    const nodes = this.host.nodes();
-    const own = { earliestMs: this.ownOffsetMs, latestMs: this.ownOffsetMs };
+    const nodes = this.deps.nodes();
+    const ownClock = { earliestMs: this.ownOffsetMs, latestMs: this.ownOffsetMs };
     const clocks = new Map<string | number, TimeBounds | undefined>();
     for (const { nodeId, machine } of nodes) {
       const key = machine || nodeId;
-      clocks.set(key, nodeId === this.host.nodeId() ? own : (clocks.get(key) ?? this.samples.get(nodeId)));
+      clocks.set(
+        key,
+        nodeId === this.deps.nodeId() ? ownClock : (clocks.get(key) ?? this.samples.get(nodeId)),
+      );
     }
     this.computedFor = nodes;
     this.offsets = majorityBounds([...clocks.values()], this.ownOffsetMs);
   }
 
   private peers(): NodeId[] {
-    return this.host.nodes().flatMap(({ nodeId }) => (nodeId === this.host.nodeId() ? [] : [nodeId]));
+    return this.deps.nodes().flatMap(({ nodeId }) => (nodeId === this.deps.nodeId() ? [] : [nodeId]));
   }
 
   private probe(peer: NodeId): void {
@@ -190,7 +195,7 @@ export class ClusterClock {
   }
 
   private send(peer: NodeId, message: ClockMessage): void {
-    this.host.send(peer, encodeClockMessage(message));
+    this.deps.send(peer, encodeClockMessage(message));
   }
 }
 
@@ -211,6 +216,6 @@ function majorityBounds(clocks: readonly (TimeBounds | undefined)[], ownMs: numb
   return { earliestMs: agreedMs, latestMs: agreedMs };
 }
 
-function isFar(timeMs: number, bounds: TimeBounds): boolean {
+function exceedsStepThreshold(timeMs: number, bounds: TimeBounds): boolean {
   return Math.abs(timeMs - clampTime(timeMs, bounds)) > STEP_THRESHOLD_MS;
 }

@@ -4,20 +4,20 @@
  * A quiesced group is sampled only while a follower lacks entries. Whether its followers are reachable follows from the nodes' heartbeats.
  */
 import type { LaggingFollower } from '../../cluster/node-health.js';
-import { nodeOf } from '../../slot/model/replica-descriptor.js';
+import { nodeIdOf } from '../../slot/model/replica-descriptor.js';
 import { minOf } from '../../util/lists.js';
 import type { NodeSlot } from '../node-slot.js';
-import type { RestlessSlots } from '../replicas/active-replicas.js';
+import type { RecentlyActiveReplicas } from '../replicas/active-replicas.js';
 import { LogHistory } from './log-history.js';
 
 export interface FollowerLag extends LaggingFollower {
   readonly lagEntries: number;
 }
 
-export class FollowerLags {
+export class FollowerLagTracker {
   private histories = new Map<NodeSlot, LogHistory>();
 
-  constructor(private readonly restless: Pick<RestlessSlots, 'keep'>) {}
+  constructor(private readonly activeReplicas: Pick<RecentlyActiveReplicas, 'markActive'>) {}
 
   /** Returns the voters that still lack an entry which the leader had at the previous sample. `active` comes from `restless`. */
   sample(active: readonly NodeSlot[], nowMs: number): readonly FollowerLag[] {
@@ -34,11 +34,11 @@ export class FollowerLags {
     history.record(lastIndex, minOf(matches, lastIndex), nowMs);
     if (history.isEmpty) return [];
     this.histories.set(slot, history);
-    this.restless.keep(slot);
+    this.activeReplicas.markActive(slot);
     const { groupId } = slot.descriptor;
     return voters.flatMap(({ id, match }) => {
       const lagMs = history.lagMs(match, nowMs);
-      return lagMs > 0 ? [{ groupId, nodeId: nodeOf(id), lagMs, lagEntries: lastIndex - match }] : [];
+      return lagMs > 0 ? [{ groupId, nodeId: nodeIdOf(id), lagMs, lagEntries: lastIndex - match }] : [];
     });
   }
 }

@@ -13,21 +13,21 @@ import {
 } from '../../cluster/node-health.js';
 import type { NodeInfo } from '../../cluster/topology.js';
 import type { Env } from '../../runtime/env.js';
-import type { RestlessSlots } from '../replicas/active-replicas.js';
+import type { RecentlyActiveReplicas } from '../replicas/active-replicas.js';
 import type { Replicas } from '../replicas/replicas.js';
-import type { NodeWorld } from '../runtime.js';
+import type { NodeRuntime } from '../runtime.js';
 import type { TopologyView } from '../topology/topology-view.js';
-import { type FollowerLag, FollowerLags } from './follower-lag.js';
-import { ManagerPorts } from './manager-port-prober.js';
+import { type FollowerLag, FollowerLagTracker } from './follower-lag.js';
+import { ManagerPortProber } from './manager-port-prober.js';
 import type { NodeHeartbeat } from './node-heartbeat.js';
-import { PartitionedLeaders, type PartitionedLeadersParts } from './partitioned-leaders.js';
+import { PartitionedLeaders, type PartitionedLeadersDeps } from './partitioned-leaders.js';
 
-export interface HealthMonitorParts extends PartitionedLeadersParts {
+export interface HealthMonitorDeps extends PartitionedLeadersDeps {
   readonly env: Pick<Env, 'monotonicMs'>;
-  readonly world: Pick<NodeWorld, 'canConnect'>;
-  readonly replicas: Pick<Replicas, 'newRestless'>;
-  readonly nodeHeartbeat: Pick<NodeHeartbeat, 'isStaying' | 'isConnected'>;
-  readonly node: PartitionedLeadersParts['node'] & {
+  readonly runtime: Pick<NodeRuntime, 'canConnect'>;
+  readonly replicas: Pick<Replicas, 'trackActiveReplicas'>;
+  readonly nodeHeartbeat: Pick<NodeHeartbeat, 'isAvailable' | 'isConnected'>;
+  readonly node: PartitionedLeadersDeps['node'] & {
     readonly nodeId: number;
     topology(): TopologyView;
     readonly settings: { readonly reportIntervalMs: number };
@@ -38,29 +38,31 @@ export interface HealthMonitorParts extends PartitionedLeadersParts {
 export class HealthMonitor {
   /** Voters that are behind, also those below the threshold for a report and those on unreachable peers. */
   lags: readonly FollowerLag[] = [];
-  private latest: NodeHealth | undefined;
-  private peers: ReadonlyMap<number, UnreachablePeer> = new Map();
+  private cachedReport: NodeHealth | undefined;
+  private unreachablePeers: ReadonlyMap<number, UnreachablePeer> = new Map();
   /** The nodes that `peers` was computed for. */
   private sampledNodes: readonly NodeInfo[] = [];
   /** Time for which this process has been observing. Its own pauses do not count, because they say nothing about the peers. */
   private observedMs = 0;
   private sampledAtMs: number;
-  private readonly restless: RestlessSlots;
-  private readonly followerLags: FollowerLags;
-  private readonly managerPorts: ManagerPorts;
+  private readonly activeReplicas: RecentlyActiveReplicas;
+  private readonly followerLags: FollowerLagTracker;
+  private readonly managerPorts: ManagerPortProber;
   private readonly partitionedLeaders: PartitionedLeaders;
 
-  constructor(private readonly parts: HealthMonitorParts) {
-    this.sampledAtMs = parts.env.monotonicMs();
-    this.restless = parts.replicas.newRestless();
-    this.followerLags = new FollowerLags(this.restless);
-    this.managerPorts = new ManagerPorts(async (host, port) => parts.world.canConnect?.(host, port) ?? true);
-    this.partitionedLeaders = new PartitionedLeaders(parts);
+  constructor(private readonly deps: HealthMonitorDeps) {
+    this.sampledAtMs = deps.env.monotonicMs();
+    this.activeReplicas = deps.replicas.trackActiveReplicas();
+    this.followerLags = new FollowerLagTracker(this.activeReplicas);
+    this.managerPorts = new ManagerPortProber(
+      async (host, port) => deps.runtime.canConnect?.(host, port) ?? true,
+    );
+    this.partitionedLeaders = new PartitionedLeaders(deps);
   }
 
   /** Peers that have been unreachable for longer than a reconnection takes. */
   get unreachableNodeIds(): readonly number[] {
-    return [...this.peers.values()].filter(isUnreachable).map(({ nodeId }) => nodeId);
+    return [...this.unreachablePeers.values()].filter(isUnreachable).map(({ nodeId }) => nodeId);
   }
 
   get blockedManagerNodeIds(): readonly number[] {
@@ -73,59 +75,59 @@ export class HealthMonitor {
   }
 
   sample(): void {
-    const { env, node } = this.parts;
+    const { env, node } = this.deps;
     const nowMs = env.monotonicMs();
     const elapsedMs = Math.round(Math.min(nowMs - this.sampledAtMs, 2 * node.settings.reportIntervalMs));
     this.sampledAtMs = nowMs;
     this.observedMs += elapsedMs;
     this.samplePeers(elapsedMs);
-    const active = this.restless.take();
+    const active = this.activeReplicas.take();
     this.lags = this.followerLags.sample(active, this.observedMs);
     this.managerPorts.probeIfDue(this.observedMs, () => this.managerCandidates());
     this.partitionedLeaders.check(this.unreachableNodeIds, active, this.observedMs);
   }
 
   report(): NodeHealth {
-    const { node } = this.parts;
+    const { node } = this.deps;
     // The manager assumes that a node which is not listed is reachable, so a new node must not wait for the next sample.
     if (node.topology().topology.nodes !== this.sampledNodes) this.samplePeers(0);
-    this.latest ??= {
-      unreachablePeers: [...this.peers.values()],
+    this.cachedReport ??= {
+      unreachablePeers: [...this.unreachablePeers.values()],
       blockedManagerNodeIds: this.blockedManagerNodeIds,
       laggingFollowers: this.lags
         .filter(({ nodeId, lagMs }) => lagMs >= LAGGING_AFTER_MS && !this.isUnreachable(nodeId))
         .map(({ groupId, nodeId, lagMs }) => ({ groupId, nodeId, lagMs })),
       incomingSnapshots: node.snapshots.incoming,
     };
-    return this.latest;
+    return this.cachedReport;
   }
 
   private isUnreachable(nodeId: number): boolean {
-    const peer = this.peers.get(nodeId);
+    const peer = this.unreachablePeers.get(nodeId);
     return peer !== undefined && isUnreachable(peer);
   }
 
   private samplePeers(elapsedMs: number): void {
-    const { node, nodeHeartbeat } = this.parts;
-    const peers = new Map<number, UnreachablePeer>();
+    const { node, nodeHeartbeat } = this.deps;
+    const unreachablePeers = new Map<number, UnreachablePeer>();
     this.sampledNodes = node.topology().topology.nodes;
     for (const { nodeId } of this.sampledNodes) {
       // A peer that is shutting down is listed, or the manager would take it for a running node that has lost its session.
-      if (nodeId === node.nodeId || nodeHeartbeat.isStaying(nodeId)) continue;
-      const before = this.peers.get(nodeId);
-      const forMs = before === undefined ? 0 : before.forMs + elapsedMs;
-      peers.set(nodeId, { nodeId, forMs, isConnected: nodeHeartbeat.isConnected(nodeId) });
+      if (nodeId === node.nodeId || nodeHeartbeat.isAvailable(nodeId)) continue;
+      const previous = this.unreachablePeers.get(nodeId);
+      const forMs = previous === undefined ? 0 : previous.forMs + elapsedMs;
+      unreachablePeers.set(nodeId, { nodeId, forMs, isConnected: nodeHeartbeat.isConnected(nodeId) });
     }
-    this.peers = peers;
-    this.latest = undefined;
+    this.unreachablePeers = unreachablePeers;
+    this.cachedReport = undefined;
   }
 
   private managerCandidates(): readonly NodeInfo[] {
-    const { node, nodeHeartbeat } = this.parts;
+    const { node, nodeHeartbeat } = this.deps;
     const view = node.topology();
     const group = view.topology.tables.find(isManagerTable)?.groups[0];
     return (group === undefined ? [] : desiredNodeIds(group))
-      .filter((nodeId) => nodeHeartbeat.isStaying(nodeId))
+      .filter((nodeId) => nodeHeartbeat.isAvailable(nodeId))
       .flatMap((nodeId) => view.node(nodeId) ?? []);
   }
 }

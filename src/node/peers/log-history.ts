@@ -19,10 +19,10 @@ export class LogHistory {
     return this.samples.length === 0;
   }
 
-  /** Records the end of the log, and forgets the part that every follower has (up to `matchedByAll`). */
-  record(lastIndex: number, matchedByAll: number, nowMs: number): void {
+  /** Records the end of the log, and forgets the part that every follower has (up to `minMatchIndex`). */
+  record(lastIndex: number, minMatchIndex: number, nowMs: number): void {
     if (lastIndex > (this.samples.at(-1)?.lastIndex ?? 0)) this.samples.push({ lastIndex, atMs: nowMs });
-    const needed = this.samples.filter((sample) => sample.lastIndex > matchedByAll);
+    const needed = this.samples.filter((sample) => sample.lastIndex > minMatchIndex);
     this.samples = needed.length > SAMPLES_MAX ? needed.filter((_, at) => at % 2 === 0) : needed;
   }
 

@@ -4,14 +4,14 @@
  */
 import type { NodeInfo } from '../../cluster/topology.js';
 
-const PROBE_EVERY_MS = 5000;
+const PROBE_INTERVAL_MS = 5000;
 /** One failure proves nothing: the peer may have just started, or this process may have been paused. */
 const FAILURES_MIN = 2;
 
-export class ManagerPorts {
+export class ManagerPortProber {
   /** Consecutive failures by node id. */
   private failures = new Map<number, number>();
-  private dueMs = PROBE_EVERY_MS;
+  private dueMs = PROBE_INTERVAL_MS;
   private isProbing = false;
 
   constructor(private readonly canConnect: (host: string, port: number) => Promise<boolean>) {}
@@ -23,7 +23,7 @@ export class ManagerPorts {
   /** Starts a round of probes if one is due. `candidates` returns the reachable peers that may be elected. */
   probeIfDue(nowMs: number, candidates: () => readonly NodeInfo[]): void {
     if (this.isProbing || nowMs < this.dueMs) return;
-    this.dueMs = nowMs + PROBE_EVERY_MS;
+    this.dueMs = nowMs + PROBE_INTERVAL_MS;
     this.isProbing = true;
     void Promise.all(candidates().map((node) => this.probe(node))).then((failures) => {
       this.failures = new Map(failures);

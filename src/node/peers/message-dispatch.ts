@@ -4,9 +4,9 @@
 import { decodeClockMessage } from '../../rpc/codec/clock-codec.js';
 import { decodeHeartbeat } from '../../rpc/codec/heartbeat-codec.js';
 import type { RaftCodec } from '../../rpc/codec/raft-codec.js';
-import type { Lane, NodeId } from '../../rpc/transport/transport.js';
+import type { NodeId, StreamKind } from '../../rpc/transport/transport.js';
 import type { ConsistencyChecker } from '../consistency/checker.js';
-import type { Channels } from '../pubsub/pubsub.js';
+import type { PubSub } from '../pubsub/pubsub.js';
 import type { Replicas } from '../replicas/replicas.js';
 import type { Snapshots } from '../replicas/snapshots.js';
 import type { Forwarder } from '../routing/forwarder.js';
@@ -15,8 +15,8 @@ import type { HeartbeatContent } from './heartbeat-content.js';
 import type { NodeHeartbeat } from './node-heartbeat.js';
 
 export interface Receivers {
-  readonly channels: Channels;
-  readonly checker: Pick<ConsistencyChecker, 'received'>;
+  readonly channels: PubSub;
+  readonly checker: Pick<ConsistencyChecker, 'onMessage'>;
   readonly clusterClock: ClusterClock;
   readonly forwarder: Forwarder;
   readonly heartbeats: HeartbeatContent;
@@ -27,21 +27,30 @@ export interface Receivers {
 }
 
 /** Throws FormatError for an invalid message. */
-export function deliver(to: Receivers, from: NodeId, lane: Lane, message: Buffer): void {
-  if (to.channels.received(from, lane, message) || to.checker.received(from, lane, message)) return;
-  const clock = lane === 'control' ? decodeClockMessage(message) : undefined;
-  if (clock !== undefined) return to.clusterClock.received(from, clock);
-  const word = lane === 'control' ? decodeHeartbeat(message) : undefined;
-  if (word !== undefined) to.heartbeats.heard(from, word, to.nodeHeartbeat);
-  else if (lane === 'request') to.forwarder.onRequest(from, message);
-  else if (lane === 'reply') to.forwarder.onReply(message, from);
-  else if (lane === 'snapshot') to.snapshots.onMessage(from, message);
-  else if (lane === 'snapshotAck') to.snapshots.onAck(message);
-  else to.replicas.receiveAll(to.codec.decodeFrames(message));
+export function dispatchPeerMessage(
+  receivers: Receivers,
+  from: NodeId,
+  stream: StreamKind,
+  message: Buffer,
+): void {
+  if (
+    receivers.channels.received(from, stream, message) ||
+    receivers.checker.onMessage(from, stream, message)
+  )
+    return;
+  const clockMessage = stream === 'control' ? decodeClockMessage(message) : undefined;
+  if (clockMessage !== undefined) return receivers.clusterClock.onMessage(from, clockMessage);
+  const heartbeat = stream === 'control' ? decodeHeartbeat(message) : undefined;
+  if (heartbeat !== undefined) receivers.heartbeats.onHeartbeat(from, heartbeat, receivers.nodeHeartbeat);
+  else if (stream === 'request') receivers.forwarder.onRequest(from, message);
+  else if (stream === 'reply') receivers.forwarder.onReply(message, from);
+  else if (stream === 'snapshot') receivers.snapshots.onMessage(from, message);
+  else if (stream === 'snapshotAck') receivers.snapshots.onAck(message);
+  else receivers.replicas.receiveAll(receivers.codec.decodeFrames(message));
 }
 
-export function tellDown({ replicas, forwarder, channels, snapshots }: Receivers, peer: NodeId): void {
-  replicas.diskPressure.forget(peer);
+export function notifyPeerDown({ replicas, forwarder, channels, snapshots }: Receivers, peer: NodeId): void {
+  replicas.diskPressure.removePeer(peer);
   forwarder.peerDown(peer);
   channels.peerDown(peer);
   replicas.peerDown(peer);

@@ -16,13 +16,13 @@ export interface NodeHeartbeatEvents {
   /** Sends a heartbeat to every peer. */
   sendHeartbeat(): void;
   /** The peer's connection broke, or it has sent nothing for too long. May be called twice. */
-  onGone(peer: NodeId): void;
+  onPeerDown(peer: NodeId): void;
   /** The peer is connected, or sends again. */
-  onBack(peer: NodeId): void;
+  onPeerUp(peer: NodeId): void;
 }
 
-interface Hearing {
-  atMs: number;
+interface PeerLiveness {
+  lastSeenMs: number;
   silent: boolean;
   /** The peer has announced that it will stop. */
   stopping: boolean;
@@ -30,11 +30,11 @@ interface Hearing {
 
 export class NodeHeartbeat {
   /** What is known of each connected peer, and when its last message came. */
-  private readonly heardFrom = new Map<NodeId, Hearing>();
+  private readonly peers = new Map<NodeId, PeerLiveness>();
   private timer: Timer | undefined;
   private lastCheckMs = 0;
   /** After a pause of this process, messages read before this time may be old. */
-  private catchesUpUntilMs = Number.NEGATIVE_INFINITY;
+  private staleMessagesUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(
     private readonly env: Env,
@@ -44,7 +44,7 @@ export class NodeHeartbeat {
 
   start(): void {
     this.lastCheckMs = this.env.monotonicMs();
-    this.arm();
+    this.scheduleHeartbeat();
   }
 
   close(): void {
@@ -52,82 +52,82 @@ export class NodeHeartbeat {
   }
 
   isReachable(peer: NodeId): boolean {
-    return this.heardFrom.get(peer)?.silent === false;
+    return this.peers.get(peer)?.silent === false;
   }
 
   /** Whether this node's connection to the peer is open. The peer may still be silent. */
   isConnected(peer: NodeId): boolean {
-    return this.heardFrom.has(peer);
+    return this.peers.has(peer);
   }
 
   /** Whether the peer can be reached and is not about to stop: then it can take a leadership over. */
-  isStaying(peer: NodeId): boolean {
-    return this.isReachable(peer) && this.heardFrom.get(peer)?.stopping === false;
+  isAvailable(peer: NodeId): boolean {
+    return this.isReachable(peer) && this.peers.get(peer)?.stopping === false;
   }
 
-  get isAnyoneStaying(): boolean {
-    return [...this.heardFrom.keys()].some((peer) => this.isStaying(peer));
+  get isAnyPeerAvailable(): boolean {
+    return [...this.peers.keys()].some((peer) => this.isAvailable(peer));
   }
 
-  connected(peer: NodeId): void {
-    this.heardFrom.set(peer, { atMs: this.env.monotonicMs(), silent: false, stopping: false });
-    this.events.onBack(peer);
+  onConnected(peer: NodeId): void {
+    this.peers.set(peer, { lastSeenMs: this.env.monotonicMs(), silent: false, stopping: false });
+    this.events.onPeerUp(peer);
   }
 
-  disconnected(peer: NodeId): void {
-    this.heardFrom.delete(peer);
-    this.events.onGone(peer);
+  onDisconnected(peer: NodeId): void {
+    this.peers.delete(peer);
+    this.events.onPeerDown(peer);
   }
 
-  heard(peer: NodeId): void {
-    const hearing = this.heardFrom.get(peer);
-    if (hearing === undefined) return;
-    hearing.atMs = Math.max(hearing.atMs, this.env.monotonicMs());
-    if (!hearing.silent) return;
-    hearing.silent = false;
-    this.events.onBack(peer);
+  onMessage(peer: NodeId): void {
+    const liveness = this.peers.get(peer);
+    if (liveness === undefined) return;
+    liveness.lastSeenMs = Math.max(liveness.lastSeenMs, this.env.monotonicMs());
+    if (!liveness.silent) return;
+    liveness.silent = false;
+    this.events.onPeerUp(peer);
   }
 
   /** True shortly after this process was paused: messages that it reads now may be old. */
-  get mayReadOldMessages(): boolean {
+  get mayReadStaleMessages(): boolean {
     const nowMs = this.env.monotonicMs();
-    return nowMs < this.catchesUpUntilMs || this.wasStopped(nowMs);
+    return nowMs < this.staleMessagesUntilMs || this.wasPaused(nowMs);
   }
 
-  private wasStopped(nowMs: number): boolean {
+  private wasPaused(nowMs: number): boolean {
     return nowMs - this.lastCheckMs > 2 * this.settings.heartbeatMs;
   }
 
   /** Records what a peer's heartbeat announces. A busy peer's silence counts only from the announced end of its work. */
-  reported(
+  onHeartbeat(
     peer: NodeId,
     { stopping, busyMs }: { readonly stopping: boolean; readonly busyMs: number },
   ): void {
-    const hearing = this.heardFrom.get(peer);
-    if (hearing === undefined) return;
-    hearing.stopping = stopping;
-    if (busyMs > 0) hearing.atMs = this.env.monotonicMs() + busyMs;
+    const liveness = this.peers.get(peer);
+    if (liveness === undefined) return;
+    liveness.stopping = stopping;
+    if (busyMs > 0) liveness.lastSeenMs = this.env.monotonicMs() + busyMs;
   }
 
-  private arm(): void {
+  private scheduleHeartbeat(): void {
     this.timer = this.env.after(this.settings.heartbeatMs, () => {
       this.events.sendHeartbeat();
-      this.listen();
-      this.arm();
+      this.checkPeers();
+      this.scheduleHeartbeat();
     });
   }
 
-  private listen(): void {
+  private checkPeers(): void {
     const nowMs = this.env.monotonicMs();
     const { peerSilenceMs } = this.settings;
-    const wasStopped = this.wasStopped(nowMs);
-    if (wasStopped) this.catchesUpUntilMs = nowMs + peerSilenceMs;
+    const wasPaused = this.wasPaused(nowMs);
+    if (wasPaused) this.staleMessagesUntilMs = nowMs + peerSilenceMs;
     this.lastCheckMs = nowMs;
-    for (const [peer, hearing] of [...this.heardFrom]) {
-      if (wasStopped && !hearing.silent) hearing.atMs = nowMs;
-      if (hearing.silent || nowMs - hearing.atMs < peerSilenceMs) continue;
-      hearing.silent = true;
-      this.events.onGone(peer);
+    for (const [peer, liveness] of [...this.peers]) {
+      if (wasPaused && !liveness.silent) liveness.lastSeenMs = nowMs;
+      if (liveness.silent || nowMs - liveness.lastSeenMs < peerSilenceMs) continue;
+      liveness.silent = true;
+      this.events.onPeerDown(peer);
     }
   }
 }

@@ -5,73 +5,73 @@
  */
 import type { Message } from '../../raft/message.js';
 import type { GroupMessage, RaftCodec } from '../../rpc/codec/raft-codec.js';
-import type { Lane, NodeId, PeerTransport } from '../../rpc/transport/transport.js';
+import type { NodeId, PeerTransport, StreamKind } from '../../rpc/transport/transport.js';
 
 /** Lanes in the order in which they are sent: clients wait for entries and their acknowledgements. */
-const LANES = ['sync', 'ack', 'control'] as const;
-type RaftLane = (typeof LANES)[number];
+const STREAMS = ['sync', 'ack', 'control'] as const;
+type RaftStream = (typeof STREAMS)[number];
 
 /** A batch is sent as soon as it holds this much entry data, so that slots interleave. */
-const CHUNK_BYTES = 256 * 1024;
+const BATCH_BYTES_MAX = 256 * 1024;
 
-interface Letter {
+interface MessageBatch {
   frames: GroupMessage[];
   bytes: number;
 }
 
 /** Messages to one node. Not a Map, because a Map that is emptied at each turn allocates a new table each time. */
-interface Letters extends Record<RaftLane, Letter | undefined> {
+interface PeerBatches extends Record<RaftStream, MessageBatch | undefined> {
   readonly to: NodeId;
   /** Whether this is in the `waiting` list. */
   isWaiting: boolean;
 }
 
 export class Outbox {
-  private readonly letters = new Map<NodeId, Letters>();
+  private readonly batchesByPeer = new Map<NodeId, PeerBatches>();
   /** The nodes that the next flush sends to: only a few in each turn, however large the cluster is. */
-  private readonly waiting: Letters[] = [];
+  private readonly waiting: PeerBatches[] = [];
 
   constructor(
     private readonly transport: PeerTransport,
     private readonly codec: RaftCodec,
   ) {}
 
-  post(to: NodeId, groupId: number, message: Message): void {
-    const lane = laneOf(message);
-    let letters = this.letters.get(to);
-    if (letters === undefined) {
-      letters = { to, isWaiting: false, control: undefined, sync: undefined, ack: undefined };
-      this.letters.set(to, letters);
+  enqueue(to: NodeId, groupId: number, message: Message): void {
+    const stream = streamForMessage(message);
+    let batches = this.batchesByPeer.get(to);
+    if (batches === undefined) {
+      batches = { to, isWaiting: false, control: undefined, sync: undefined, ack: undefined };
+      this.batchesByPeer.set(to, batches);
     }
-    if (!letters.isWaiting) this.waiting.push(letters);
-    letters.isWaiting = true;
-    letters[lane] ??= { frames: [], bytes: 0 };
-    const letter = letters[lane];
-    letter.frames.push({ groupId, message });
-    if (message.kind === 'append') for (const entry of message.entries) letter.bytes += entry.data.length;
-    if (letter.bytes >= CHUNK_BYTES) this.sendOff(lane, letters);
+    if (!batches.isWaiting) this.waiting.push(batches);
+    batches.isWaiting = true;
+    batches[stream] ??= { frames: [], bytes: 0 };
+    const batch = batches[stream];
+    batch.frames.push({ groupId, message });
+    if (message.kind === 'append') for (const entry of message.entries) batch.bytes += entry.data.length;
+    if (batch.bytes >= BATCH_BYTES_MAX) this.sendBatch(stream, batches);
   }
 
   /** Sends the collected messages. */
   flush(): void {
     if (this.waiting.length === 0) return;
-    for (const letters of this.waiting) {
-      letters.isWaiting = false;
-      for (const lane of LANES) this.sendOff(lane, letters);
+    for (const batches of this.waiting) {
+      batches.isWaiting = false;
+      for (const stream of STREAMS) this.sendBatch(stream, batches);
     }
     this.waiting.length = 0;
-    this.codec.forgetRuns();
+    this.codec.clearRunCache();
   }
 
-  private sendOff(lane: RaftLane, letters: Letters): void {
-    const letter = letters[lane];
-    if (letter === undefined) return;
-    letters[lane] = undefined;
-    this.transport.send(letters.to, lane satisfies Lane, this.codec.encodeFrames(letter.frames));
+  private sendBatch(stream: RaftStream, batches: PeerBatches): void {
+    const batch = batches[stream];
+    if (batch === undefined) return;
+    batches[stream] = undefined;
+    this.transport.send(batches.to, stream satisfies StreamKind, this.codec.encodeFrames(batch.frames));
   }
 }
 
-function laneOf(message: Message): RaftLane {
+function streamForMessage(message: Message): RaftStream {
   switch (message.kind) {
     case 'append':
     case 'snapshot':

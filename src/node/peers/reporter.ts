@@ -5,34 +5,34 @@
 import type { Mismatch } from '../../cluster/consistency.js';
 import type { NodeReport, ReplicaReport } from '../../cluster/topology.js';
 import type { Env, Timer } from '../../runtime/env.js';
-import { textOf } from '../../slot/model/position.js';
+import { formatInterval } from '../../slot/model/position.js';
 import type { Engine } from '../../storage/engine/engine.js';
 import type { NodeSlot } from '../node-slot.js';
-import type { RestlessSlots } from '../replicas/active-replicas.js';
+import type { RecentlyActiveReplicas } from '../replicas/active-replicas.js';
 import type { Replicas } from '../replicas/replicas.js';
-import { reportedConfiguration } from '../topology/members.js';
+import { toReportedConfiguration } from '../topology/members.js';
 import type { HealthMonitor } from './health-monitor.js';
 import { type SlotSize, SlotSizes } from './slot-sizes.js';
 
-export interface ReporterHost {
-  readonly replicas: Pick<Replicas, 'all' | 'slotCount' | 'newRestless' | 'lostMembers'>;
+export interface ReporterDeps {
+  readonly replicas: Pick<Replicas, 'all' | 'slotCount' | 'trackActiveReplicas' | 'lostMembers'>;
   readonly engine: Engine;
   mismatches?(): readonly Mismatch[];
-  facts(): Omit<NodeReport, 'replicas' | 'damaged' | 'health'>;
+  nodeInfo(): Omit<NodeReport, 'replicas' | 'damaged' | 'health'>;
   health(): Pick<HealthMonitor, 'sample' | 'report'>;
   send(report: NodeReport): void;
 }
 
 /** Time from a change of leadership to the report. Leaderships move in bursts, and one report covers them all. */
-const SOON_MS = 20;
+const REPORT_DELAY_MS = 20;
 
 export class Reporter {
   private timer: Timer | undefined;
-  private due = false;
+  private isSendScheduled = false;
   /** The replicas as last reported; undefined: one of them has changed in a way that PM waits for. */
-  private reported: NodeReport['replicas'] | undefined;
+  private cachedReplicaReports: NodeReport['replicas'] | undefined;
   private readonly sizes: SlotSizes;
-  private readonly restless: RestlessSlots;
+  private readonly activeReplicas: RecentlyActiveReplicas;
   /** The last report of each replica: it holds while the replica sleeps. */
   private readonly reports = new WeakMap<NodeSlot, ReplicaReport>();
   private closed = false;
@@ -40,28 +40,30 @@ export class Reporter {
   constructor(
     private readonly env: Env,
     private readonly intervalMs: number,
-    private readonly host: ReporterHost,
+    private readonly deps: ReporterDeps,
   ) {
-    this.restless = host.replicas.newRestless();
-    this.sizes = new SlotSizes(env, host.replicas, host.engine, (slot) => this.restless.keep(slot));
+    this.activeReplicas = deps.replicas.trackActiveReplicas();
+    this.sizes = new SlotSizes(env, deps.replicas, deps.engine, (slot) =>
+      this.activeReplicas.markActive(slot),
+    );
   }
 
   start(): void {
     this.sizes.start();
-    this.reportLater();
+    this.schedulePeriodicReport();
   }
 
-  private reportLater(): void {
+  private schedulePeriodicReport(): void {
     this.timer = this.env.after(this.intervalMs, () => {
-      this.host.health().sample();
+      this.deps.health().sample();
       this.report();
-      this.reportLater();
+      this.schedulePeriodicReport();
     });
   }
 
   /** Called when a replica has changed. */
   soon(): void {
-    this.reported = undefined;
+    this.cachedReplicaReports = undefined;
     this.sendSoon();
   }
 
@@ -71,36 +73,37 @@ export class Reporter {
   }
 
   report(): void {
-    this.reported = undefined;
+    this.cachedReplicaReports = undefined;
     this.send();
   }
 
   private sendSoon(): void {
-    if (this.due) return;
-    this.due = true;
-    this.env.after(SOON_MS, () => {
-      this.due = false;
+    if (this.isSendScheduled) return;
+    this.isSendScheduled = true;
+    this.env.after(REPORT_DELAY_MS, () => {
+      this.isSendScheduled = false;
       this.send();
     });
   }
 
   private send(): void {
     if (this.closed) return;
-    const { replicas } = this.host;
-    if (this.reported?.length !== replicas.slotCount) this.reported = this.replicaReports();
-    const mismatches = this.host.mismatches?.() ?? [];
-    const facts = { ...this.host.facts(), ...(mismatches.length > 0 && { mismatches }) };
-    const [damaged, health] = [replicas.lostMembers(), this.host.health().report()];
-    this.host.send({ ...facts, damaged, health, replicas: this.reported });
+    const { replicas } = this.deps;
+    if (this.cachedReplicaReports?.length !== replicas.slotCount)
+      this.cachedReplicaReports = this.replicaReports();
+    const mismatches = this.deps.mismatches?.() ?? [];
+    const nodeInfo = { ...this.deps.nodeInfo(), ...(mismatches.length > 0 && { mismatches }) };
+    const [corrupt, health] = [replicas.lostMembers(), this.deps.health().report()];
+    this.deps.send({ ...nodeInfo, damaged: corrupt, health, replicas: this.cachedReplicaReports });
   }
 
   private replicaReports(): readonly ReplicaReport[] {
-    for (const slot of this.restless.take()) this.reports.delete(slot);
-    return [...this.host.replicas.all].map((slot) => this.reports.get(slot) ?? this.newReport(slot));
+    for (const slot of this.activeReplicas.take()) this.reports.delete(slot);
+    return [...this.deps.replicas.all].map((slot) => this.reports.get(slot) ?? this.newReport(slot));
   }
 
   private newReport(slot: NodeSlot): ReplicaReport {
-    const report = reportOf(slot, this.sizes.of(slot));
+    const report = buildReplicaReport(slot, this.sizes.get(slot));
     this.reports.set(slot, report);
     return report;
   }
@@ -114,7 +117,7 @@ export class Reporter {
 
 // A node's report to PM about one of its replicas.
 
-function reportOf(slot: NodeSlot, { bytes, cutAt }: SlotSize): ReplicaReport {
+function buildReplicaReport(slot: NodeSlot, { bytes, cutAt }: SlotSize): ReplicaReport {
   const { role, term, lastIndex, commitIndex, appliedIndex, configuration } = slot.status;
   const isVoter = [...configuration.voters, ...configuration.votersOutgoing].includes(
     slot.descriptor.memberId,
@@ -129,10 +132,10 @@ function reportOf(slot: NodeSlot, { bytes, cutAt }: SlotSize): ReplicaReport {
     commitIndex,
     appliedIndex,
     keys: slot.state.keys,
-    keysOf: keysOf(slot),
+    keysOf: formatKeyRange(slot),
     ...(bytes !== undefined && { bytes }),
     ...(role === 'leader' && cutAt !== undefined && { cutAt }),
-    configuration: reportedConfiguration(configuration),
+    configuration: toReportedConfiguration(configuration),
   };
 }
 
@@ -144,7 +147,7 @@ function reportedRole(role: NodeSlot['status']['role'], isVoter: boolean): Repli
 }
 
 /** The keys that the replica has, as an interval; empty while another slot is being merged into it. */
-function keysOf({ state: { own, order } }: NodeSlot): string {
-  if (own.mergeSource !== undefined) return '';
-  return textOf(own.all ?? order.whole);
+function formatKeyRange({ state: { ownership, order } }: NodeSlot): string {
+  if (ownership.mergeSource !== undefined) return '';
+  return formatInterval(ownership.currentInterval ?? order.tableInterval);
 }

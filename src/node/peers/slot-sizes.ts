@@ -7,13 +7,13 @@ import { stateRange } from '../../slot/model/key-encoding.js';
 import type { Engine } from '../../storage/engine/engine.js';
 import type { NodeSlot } from '../node-slot.js';
 import type { Replicas } from '../replicas/replicas.js';
-import { cutPlaceOf } from '../splits/split-key.js';
+import { computeSplitKey } from '../splits/split-key.js';
 
-const MEASURE_MS = 30_000;
+const MEASURE_INTERVAL_MS = 30_000;
 /** Delay before unmeasured slots by range are measured. It is short: they may grow fast, or be due for another split. */
-const CHECK_MS = 1000;
+const FIRST_MEASURE_DELAY_MS = 1000;
 /** Sizes are rounded to a multiple of this. */
-const STEP_BYTES = 64 * 1024;
+const ROUNDING_BYTES = 64 * 1024;
 
 export interface SlotSize {
   readonly bytes?: number;
@@ -25,17 +25,17 @@ const NOT_MEASURED: SlotSize = {};
 export class SlotSizes {
   private readonly sizes = new WeakMap<NodeSlot, SlotSize & { readonly stateId: number }>();
   private timer: Timer | undefined;
-  private soon: Timer | undefined;
+  private earlyTimer: Timer | undefined;
 
   constructor(
     private readonly env: Env,
     private readonly replicas: Pick<Replicas, 'all'>,
-    private readonly engine: Pick<Engine, 'iterate' | 'sizeOf'>,
-    private readonly measured: (slot: NodeSlot) => void = () => {},
+    private readonly engine: Pick<Engine, 'iterate' | 'approximateSize'>,
+    private readonly onMeasured: (slot: NodeSlot) => void = () => {},
   ) {}
 
   start(): void {
-    this.timer = this.env.after(MEASURE_MS, () => {
+    this.timer = this.env.after(MEASURE_INTERVAL_MS, () => {
       void this.measure([...this.replicas.all]).finally(() => {
         if (this.timer !== undefined) this.start();
       });
@@ -44,28 +44,29 @@ export class SlotSizes {
 
   close(): void {
     this.timer?.cancel();
-    this.soon?.cancel();
+    this.earlyTimer?.cancel();
     this.timer = undefined;
   }
 
-  of(slot: NodeSlot): SlotSize {
-    const size = this.known(slot);
+  get(slot: NodeSlot): SlotSize {
+    const size = this.cachedSize(slot);
     if (size === undefined && slot.state.order.isByRange && slot.isLeader) this.measureSoon();
     return size ?? NOT_MEASURED;
   }
 
   /** The measured size; undefined: the slot's present state was not measured yet. */
-  private known(slot: NodeSlot): SlotSize | undefined {
+  private cachedSize(slot: NodeSlot): SlotSize | undefined {
     const size = this.sizes.get(slot);
     return size?.stateId === slot.state.stateId ? size : undefined;
   }
 
   private measureSoon(): void {
-    this.soon ??= this.env.after(CHECK_MS, () => {
-      const isNew = (slot: NodeSlot): boolean => slot.state.order.isByRange && this.known(slot) === undefined;
+    this.earlyTimer ??= this.env.after(FIRST_MEASURE_DELAY_MS, () => {
+      const isNew = (slot: NodeSlot): boolean =>
+        slot.state.order.isByRange && this.cachedSize(slot) === undefined;
       const slots = [...this.replicas.all].filter(isNew);
       void this.measure(slots).finally(() => {
-        this.soon = undefined;
+        this.earlyTimer = undefined;
       });
     });
   }
@@ -75,22 +76,22 @@ export class SlotSizes {
       if (this.timer === undefined) return;
       const { stateId } = slot.state;
       try {
-        this.sizes.set(slot, { stateId, ...(await this.sizeOf(slot)) });
-        this.measured(slot);
-      } catch (why) {
+        this.sizes.set(slot, { stateId, ...(await this.measureSlot(slot)) });
+        this.onMeasured(slot);
+      } catch (error) {
         // Warn unless the node is stopping: then the engine is closed, and no size is needed.
-        const { groupId, slot: number } = slot.descriptor;
+        const { groupId, slot: slotNumber } = slot.descriptor;
         if (this.timer !== undefined)
-          this.env.log.warn('a slot was not measured', { groupId, slot: number, why });
+          this.env.log.warn('a slot was not measured', { groupId, slot: slotNumber, why: error });
       }
     }
   }
 
-  private async sizeOf({ isLeader, state }: NodeSlot): Promise<SlotSize> {
-    const bytes = await this.engine.sizeOf?.(stateRange(state.stateId));
-    const cutAt = isLeader && state.order.isByRange ? await cutPlaceOf(this.engine, state) : undefined;
+  private async measureSlot({ isLeader, state }: NodeSlot): Promise<SlotSize> {
+    const bytes = await this.engine.approximateSize?.(stateRange(state.stateId));
+    const cutAt = isLeader && state.order.isByRange ? await computeSplitKey(this.engine, state) : undefined;
     return {
-      ...(bytes !== undefined && { bytes: Math.round(bytes / STEP_BYTES) * STEP_BYTES }),
+      ...(bytes !== undefined && { bytes: Math.round(bytes / ROUNDING_BYTES) * ROUNDING_BYTES }),
       ...(cutAt !== undefined && { cutAt }),
     };
   }

@@ -8,17 +8,17 @@ import type { NodeId } from '../../rpc/transport/transport.js';
 import type { Env, Timer } from '../../runtime/env.js';
 
 /** Longest time that an answer is waited for; longer than the silence after which a peer counts as lost. */
-const ANSWER_MS_MAX = 3000;
+const REPLY_TIMEOUT_MS = 3000;
 
-interface Question {
+interface PendingQuery {
   readonly peers: Set<NodeId>;
   readonly sums: number[];
-  readonly untilMs: number;
+  readonly deadlineMs: number;
   readonly done: (sums: readonly number[]) => void;
 }
 
-export class Tally {
-  private readonly open = new Map<number, Question>();
+export class CountAggregator {
+  private readonly pending = new Map<number, PendingQuery>();
   private timer: Timer | undefined;
 
   constructor(
@@ -32,52 +32,52 @@ export class Tally {
    * can't. The result is synchronous if no peer is asked.
    */
   count(
-    own: readonly number[],
+    localCounts: readonly number[],
     peers: readonly NodeId[],
     sender: (id: number) => (peer: NodeId) => boolean,
   ): readonly number[] | Promise<readonly number[]> {
-    if (peers.length === 0) return own;
+    if (peers.length === 0) return localCounts;
     const id = ++this.lastId;
-    const ask = sender(id);
-    const asked = peers.filter((peer) => ask(peer));
-    if (asked.length === 0) return own;
+    const sendQuery = sender(id);
+    const queriedPeers = peers.filter((peer) => sendQuery(peer));
+    if (queriedPeers.length === 0) return localCounts;
     return new Promise((done) => {
-      const untilMs = this.env.monotonicMs() + ANSWER_MS_MAX;
-      this.open.set(id, { peers: new Set(asked), sums: [...own], untilMs, done });
-      this.timer ??= this.env.after(ANSWER_MS_MAX, () => this.giveUp());
+      const deadlineMs = this.env.monotonicMs() + REPLY_TIMEOUT_MS;
+      this.pending.set(id, { peers: new Set(queriedPeers), sums: [...localCounts], deadlineMs, done });
+      this.timer ??= this.env.after(REPLY_TIMEOUT_MS, () => this.expireQueries());
     });
   }
 
-  answered(from: NodeId, id: number, counts: readonly number[]): void {
-    const question = this.open.get(id);
-    if (question?.peers.has(from) !== true) return;
-    question.sums.forEach((sum, at) => {
-      question.sums[at] = sum + (counts[at] ?? 0);
+  handleReply(from: NodeId, id: number, counts: readonly number[]): void {
+    const query = this.pending.get(id);
+    if (query?.peers.has(from) !== true) return;
+    query.sums.forEach((sum, at) => {
+      query.sums[at] = sum + (counts[at] ?? 0);
     });
-    this.settle(id, question, from);
+    this.settle(id, query, from);
   }
 
   peerDown(peer: NodeId): void {
-    for (const [id, question] of this.open) this.settle(id, question, peer);
+    for (const [id, query] of this.pending) this.settle(id, query, peer);
   }
 
-  private settle(id: number, question: Question, peer: NodeId): void {
-    if (!question.peers.delete(peer) || question.peers.size > 0) return;
-    this.open.delete(id);
-    question.done(question.sums);
+  private settle(id: number, query: PendingQuery, peer: NodeId): void {
+    if (!query.peers.delete(peer) || query.peers.size > 0) return;
+    this.pending.delete(id);
+    query.done(query.sums);
   }
 
   /** Ends questions that have waited too long, the oldest first. */
-  private giveUp(): void {
+  private expireQueries(): void {
     this.timer = undefined;
     const nowMs = this.env.monotonicMs();
-    for (const [id, question] of this.open) {
-      if (question.untilMs > nowMs) {
-        this.timer = this.env.after(question.untilMs - nowMs, () => this.giveUp());
+    for (const [id, query] of this.pending) {
+      if (query.deadlineMs > nowMs) {
+        this.timer = this.env.after(query.deadlineMs - nowMs, () => this.expireQueries());
         return;
       }
-      this.open.delete(id);
-      question.done(question.sums);
+      this.pending.delete(id);
+      query.done(query.sums);
     }
   }
 }

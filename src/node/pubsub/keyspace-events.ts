@@ -9,23 +9,25 @@ import type { TableInfo } from '../../cluster/topology.js';
 import type { ChannelMessage, KeyEvent, Notice } from '../../slot/model/txn.js';
 
 /** `A` stands for these. */
-const ALL = 'g$lshzxetd';
+const ALL_CLASSES = 'g$lshzxetd';
 /** The other letters, in Redis' order: the channels that events go to, and classes that `A` leaves out. */
-const OTHERS = 'nKEm';
+const OTHER_FLAGS = 'nKEm';
 
-export class EventClasses {
+export class KeyspaceEventConfig {
   /** Called after `choose`; Channels sets it to inform the other nodes. */
-  onChosen: () => void = () => {};
+  onSet: () => void = () => {};
   private letters: string;
 
   constructor(configured = '') {
-    this.letters = lettersOf(configured) ?? '';
+    this.letters = parseEventClasses(configured) ?? '';
   }
 
   get text(): string {
-    const others = [...OTHERS].filter((letter) => this.letters.includes(letter)).join('');
-    const isAll = [...ALL].every((letter) => this.letters.includes(letter));
-    return (isAll ? 'A' : [...ALL].filter((letter) => this.letters.includes(letter)).join('')) + others;
+    const others = [...OTHER_FLAGS].filter((letter) => this.letters.includes(letter)).join('');
+    const isAll = [...ALL_CLASSES].every((letter) => this.letters.includes(letter));
+    return (
+      (isAll ? 'A' : [...ALL_CLASSES].filter((letter) => this.letters.includes(letter)).join('')) + others
+    );
   }
 
   /** Whether any events are published. If not, they cost nothing. */
@@ -34,38 +36,38 @@ export class EventClasses {
   }
 
   /** Sets the classes for the whole cluster. `text` is valid. */
-  choose(text: string): void {
-    this.adopt(text);
-    this.onChosen();
+  setClusterWide(text: string): void {
+    this.setLocal(text);
+    this.onSet();
   }
 
-  adopt(text: string): void {
-    this.letters = lettersOf(text) ?? '';
+  setLocal(text: string): void {
+    this.letters = parseEventClasses(text) ?? '';
   }
 
   /** Messages to subscribers about an event; `table` is where it happened. */
-  messagesOf(notice: Notice, table: TableInfo | undefined): readonly ChannelMessage[] {
+  messagesFor(notice: Notice, table: TableInfo | undefined): readonly ChannelMessage[] {
     if (!('event' in notice)) return [notice];
     if (!this.letters.includes(notice.eventClass) || table === undefined) return [];
     const database = databaseNumber(table) ?? table.tableId;
     return [
-      ...(this.letters.includes('K') ? [aboutKey(notice, database)] : []),
-      ...(this.letters.includes('E') ? [aboutEvent(notice, database)] : []),
+      ...(this.letters.includes('K') ? [keyspaceMessage(notice, database)] : []),
+      ...(this.letters.includes('E') ? [keyeventMessage(notice, database)] : []),
     ];
   }
 }
 
-function aboutKey({ key, event }: KeyEvent, database: number): ChannelMessage {
+function keyspaceMessage({ key, event }: KeyEvent, database: number): ChannelMessage {
   const channel = Buffer.concat([Buffer.from(`__keyspace@${database}__:`), key]);
   return { channel, payload: Buffer.from(event), isSharded: false };
 }
 
-function aboutEvent({ key, event }: KeyEvent, database: number): ChannelMessage {
+function keyeventMessage({ key, event }: KeyEvent, database: number): ChannelMessage {
   return { channel: Buffer.from(`__keyevent@${database}__:${event}`), payload: key, isSharded: false };
 }
 
 /** The letters of a setting, with `A` expanded; undefined if one of them is unknown. */
-export function lettersOf(text: string): string | undefined {
-  const letters = text.replaceAll('A', ALL);
-  return [...letters].every((letter) => (ALL + OTHERS).includes(letter)) ? letters : undefined;
+export function parseEventClasses(text: string): string | undefined {
+  const letters = text.replaceAll('A', ALL_CLASSES);
+  return [...letters].every((letter) => (ALL_CLASSES + OTHER_FLAGS).includes(letter)) ? letters : undefined;
 }

@@ -9,177 +9,190 @@
  *
  * Nothing is kept for a node that can't be reached: a message that can't be sent is lost, as in Redis.
  */
-import { CHANNELS_LEVEL } from '../../cluster/features.js';
+import { PUBSUB_LEVEL } from '../../cluster/features.js';
 import type { ChannelKind } from '../../commands/server/session.js';
-import type { Lane, NodeId, PeerTransport } from '../../rpc/transport/transport.js';
+import type { NodeId, PeerTransport, StreamKind } from '../../rpc/transport/transport.js';
 import type { Env } from '../../runtime/env.js';
 import type { Notice } from '../../slot/model/txn.js';
-import type { StaleKeys } from '../../slot/state/client-tracking.js';
+import type { Invalidation } from '../../slot/state/client-tracking.js';
 import type { TopologyView } from '../topology/topology-view.js';
-import { Tally } from './count-aggregator.js';
-import { EventClasses } from './keyspace-events.js';
+import { CountAggregator } from './count-aggregator.js';
+import { KeyspaceEventConfig } from './keyspace-events.js';
 import { type Subscriber, Subscriptions } from './subscriptions.js';
-import { isOfKind, type Topic, topicOf } from './topic.js';
-import { Announcements } from './topic-announcer.js';
-import { Topics } from './topic-set.js';
-import { Copies, type CopiesSettings, changesIn, namesUnder } from './tracking-table.js';
+import { isOfKind, type Topic, toTopic } from './topic.js';
+import { TopicAnnouncer } from './topic-announcer.js';
+import { TopicSet } from './topic-set.js';
 import {
-  type ChannelFrame,
-  decodeChannelFrame,
-  encodeChannelFrame,
-  isChannelFrame,
+  changedKeysByWriter,
+  keysWithPrefix,
+  TrackingTable,
+  type TrackingTableSettings,
+} from './tracking-table.js';
+import {
+  decodePubSubFrame,
+  encodePubSubFrame,
+  isPubSubFrame,
+  type PubSubFrame,
   type TopicChange,
 } from './wire.js';
 
-export interface ChannelsNode {
+export interface PubSubNode {
   readonly nodeId: NodeId;
-  topology(): Pick<TopologyView, 'featureLevel' | 'place'>;
+  topology(): Pick<TopologyView, 'featureLevel' | 'locate'>;
 }
 
-export interface ChannelsSettings extends CopiesSettings {
-  readonly keyEvents: EventClasses;
+export interface PubSubSettings extends TrackingTableSettings {
+  readonly keyEvents: KeyspaceEventConfig;
 }
 
 /** Time until the next attempt when the connection to a node had no room. */
-const OWED_AFTER_MS = 100;
-type StaleFrame = Omit<ChannelFrame & { kind: 'stale' }, 'kind'>;
+const INVALIDATION_RETRY_MS = 100;
+type InvalidationFrame = Omit<PubSubFrame & { kind: 'stale' }, 'kind'>;
 
 const FIRST_ID_MAX = 2 ** 50;
 /** Id of messages whose receivers need not be counted. */
 const UNCOUNTED = 0;
 
-export class Channels {
+export class PubSub {
   /** Subscriptions of this node's clients. */
-  readonly here = new Subscriptions();
+  readonly localSubscriptions = new Subscriptions();
   /** Client tracking: the keys that this node's clients have cached. */
-  readonly copies: Copies;
+  readonly trackingTable: TrackingTable;
   /** Whether changes of keys must be recorded: key events are on, or a client of some node tracks a prefix. Read for each entry. */
-  keysAreFollowed: boolean;
-  /** Nodes to which an invalidation could not be sent. They get one for all keys later (`sayStale`). */
-  private readonly owed = new Set<NodeId>();
+  needsKeyEvents: boolean;
+  /** Nodes to which an invalidation could not be sent. They get one for all keys later (`sendInvalidation`). */
+  private readonly pendingFullInvalidation = new Set<NodeId>();
   /** Topics of other nodes' clients. */
-  private readonly elsewhere = new Map<NodeId, Topics>();
+  private readonly peerTopics = new Map<NodeId, TopicSet>();
   private readonly peers = new Set<NodeId>();
-  private readonly announcements: Announcements;
-  private readonly tally: Tally;
-  private readonly events: EventClasses;
+  private readonly announcer: TopicAnnouncer;
+  private readonly countAggregator: CountAggregator;
+  private readonly events: KeyspaceEventConfig;
   /** Whether the cluster's feature level allows channel frames. */
-  private isTalking = false;
+  private isEnabled = false;
   /** Wall-clock time of the last CONFIG SET of `notify-keyspace-events` on any node; 0: there was none. */
-  private chosenAtMs = 0;
+  private eventClassesSetAtMs = 0;
 
   constructor(
     private readonly env: Env,
     private readonly transport: Pick<PeerTransport, 'send'>,
-    private readonly node: ChannelsNode,
-    settings: ChannelsSettings = { keyEvents: new EventClasses(), trackingTableMaxKeys: 1_000_000 },
+    private readonly node: PubSubNode,
+    settings: PubSubSettings = { keyEvents: new KeyspaceEventConfig(), trackingTableMaxKeys: 1_000_000 },
   ) {
-    this.copies = new Copies(settings);
+    this.trackingTable = new TrackingTable(settings);
     this.events = settings.keyEvents;
-    this.keysAreFollowed = this.events.isOn;
-    this.events.onChosen = () => {
-      this.updateFollowed();
-      this.chosenAtMs = Math.max(Math.floor(env.wallMs()), this.chosenAtMs + 1);
-      for (const peer of this.peers) this.tellClasses(peer);
+    this.needsKeyEvents = this.events.isOn;
+    this.events.onSet = () => {
+      this.updateNeedsKeyEvents();
+      this.eventClassesSetAtMs = Math.max(Math.floor(env.wallMs()), this.eventClassesSetAtMs + 1);
+      for (const peer of this.peers) this.sendEventClasses(peer);
     };
-    this.announcements = new Announcements(env, this.here.topics, (to, frame) =>
+    this.announcer = new TopicAnnouncer(env, this.localSubscriptions.topics, (to, frame) =>
       transport.send(to, 'request', frame),
     );
-    this.tally = new Tally(env, Math.floor(env.random.float() * FIRST_ID_MAX));
+    this.countAggregator = new CountAggregator(env, Math.floor(env.random.float() * FIRST_ID_MAX));
   }
 
   // --- for clients -----------------------------------------------------------------------------------------
 
   /** Subscribes to topics. `heard` is called once the subscriber can no longer miss a message, possibly synchronously. */
-  subscribe(topics: readonly Topic[], subscriber: Subscriber, heard: () => void): void {
-    this.announcements.changed(this.changes(topics, true, (topic) => this.here.add(topic, subscriber)));
-    this.announcements.whenHeard(heard);
+  subscribe(topics: readonly Topic[], subscriber: Subscriber, onSubscribed: () => void): void {
+    this.announcer.announce(
+      this.applyChanges(topics, true, (topic) => this.localSubscriptions.add(topic, subscriber)),
+    );
+    this.announcer.whenAcknowledged(onSubscribed);
   }
 
   unsubscribe(topics: readonly Topic[], subscriber: Subscriber): void {
-    this.announcements.changed(this.changes(topics, false, (topic) => this.here.remove(topic, subscriber)));
+    this.announcer.announce(
+      this.applyChanges(topics, false, (topic) => this.localSubscriptions.remove(topic, subscriber)),
+    );
   }
 
   /** Publishes a message and returns how many clients got it; not a promise when all of them are on this node. */
-  publish(topic: Topic, payload: Buffer, sender?: Subscriber): number | Promise<number> {
-    const own = this.here.deliver(topic, payload, sender);
-    const peers = this.listening((topics) => topics.isAnyFor(topic));
-    if (peers.length === 0) return own;
-    const counts = this.tally.count([own], peers, (id) =>
-      this.sender({ kind: 'message', id, topic, payload }),
+  publish(topic: Topic, payload: Buffer, frameSender?: Subscriber): number | Promise<number> {
+    const localCount = this.localSubscriptions.deliver(topic, payload, frameSender);
+    const peers = this.peersMatching((topics) => topics.matches(topic));
+    if (peers.length === 0) return localCount;
+    const counts = this.countAggregator.count([localCount], peers, (id) =>
+      this.frameSender({ kind: 'message', id, topic, payload }),
     );
-    return counts instanceof Promise ? counts.then(([count]) => count!) : own;
+    return counts instanceof Promise ? counts.then(([count]) => count!) : localCount;
   }
 
   /** Must be called after each change of the classes of events, and of any node's topics. */
-  private updateFollowed(): void {
-    const all = [this.here.topics, ...this.elsewhere.values()];
-    this.keysAreFollowed = this.events.isOn || all.some(({ prefixes }) => prefixes.size > 0);
+  private updateNeedsKeyEvents(): void {
+    const all = [this.localSubscriptions.topics, ...this.peerTopics.values()];
+    this.needsKeyEvents = this.events.isOn || all.some(({ prefixes }) => prefixes.size > 0);
   }
 
   /** Called when keys that clients have read on a replica of this node were changed there. */
-  copiesAreOld(news: readonly StaleKeys[]): void {
-    for (const { nodeId, names, writer } of news) {
-      const isHere = nodeId === this.node.nodeId;
-      if (isHere) this.dropCopies({ isFollowed: false, names, writer });
-      else this.sayStale(nodeId, { isFollowed: false, names, writer });
+  invalidateKeys(staleKeys: readonly Invalidation[]): void {
+    for (const { nodeId, names, writer } of staleKeys) {
+      const isLocal = nodeId === this.node.nodeId;
+      if (isLocal) this.invalidateLocally({ isBroadcast: false, names, writer });
+      else this.sendInvalidation(nodeId, { isBroadcast: false, names, writer });
     }
   }
 
-  private dropCopies({ isFollowed, names, writer }: StaleFrame): void {
-    if (isFollowed) this.here.keysChanged(names, writer);
-    else if (names === undefined) this.copies.allChanged();
-    else this.copies.changed(names, writer);
+  private invalidateLocally({ isBroadcast, names, writer }: InvalidationFrame): void {
+    if (isBroadcast) this.localSubscriptions.keysChanged(names, writer);
+    else if (names === undefined) this.trackingTable.invalidateAll();
+    else this.trackingTable.invalidateKeys(names, writer);
   }
 
   /** Sends an invalidation. If the connection is full, one for all keys follows later; a node whose connection broke invalidates all by itself. */
-  private sayStale(to: NodeId, frame: StaleFrame): void {
-    if (this.owed.has(to) || this.say(to, 'reply', { kind: 'stale', ...frame })) return;
-    this.owed.add(to);
-    this.env.after(OWED_AFTER_MS, () => {
-      this.owed.delete(to);
+  private sendInvalidation(to: NodeId, frame: InvalidationFrame): void {
+    if (this.pendingFullInvalidation.has(to) || this.sendFrame(to, 'reply', { kind: 'stale', ...frame }))
+      return;
+    this.pendingFullInvalidation.add(to);
+    this.env.after(INVALIDATION_RETRY_MS, () => {
+      this.pendingFullInvalidation.delete(to);
       if (!this.peers.has(to)) return;
-      for (const isFollowed of [true, false]) this.sayStale(to, { isFollowed, names: undefined, writer: '' });
+      for (const isBroadcast of [true, false])
+        this.sendInvalidation(to, { isBroadcast, names: undefined, writer: '' });
     });
   }
 
   /** Sends invalidations to the clients that track key prefixes (BCAST). */
-  private tellFollowers(notices: readonly Notice[]): void {
-    if (!this.keysAreFollowed) return;
-    for (const { names, writer } of changesIn(notices)) {
-      const frame = { isFollowed: true, names, writer };
-      this.dropCopies(frame);
-      const isFor = ({ prefixes }: Topics): boolean =>
-        [...prefixes].some((topic) => names === undefined || namesUnder(topic, names).length > 0);
-      for (const peer of this.listening(isFor)) this.sayStale(peer, frame);
+  private notifyPrefixTrackers(notices: readonly Notice[]): void {
+    if (!this.needsKeyEvents) return;
+    for (const { names, writer } of changedKeysByWriter(notices)) {
+      const frame = { isBroadcast: true, names, writer };
+      this.invalidateLocally(frame);
+      const matches = ({ prefixes }: TopicSet): boolean =>
+        [...prefixes].some((topic) => names === undefined || keysWithPrefix(topic, names).length > 0);
+      for (const peer of this.peersMatching(matches)) this.sendInvalidation(peer, frame);
     }
   }
 
   /** Publishes the messages and keyspace events that an entry of this group has caused. Their receivers are not counted. */
-  tellAll(notices: readonly Notice[], groupId: number): void {
-    this.tellFollowers(notices);
-    const table = this.node.topology().place(groupId)?.table;
-    const messages = notices.flatMap((notice) => this.events.messagesOf(notice, table));
+  publishNotices(notices: readonly Notice[], groupId: number): void {
+    this.notifyPrefixTrackers(notices);
+    const table = this.node.topology().locate(groupId)?.table;
+    const messages = notices.flatMap((notice) => this.events.messagesFor(notice, table));
     for (const { channel, payload, isSharded } of messages) {
-      const topic = topicOf(isSharded ? 'shard' : 'channel', channel);
-      this.here.deliver(topic, payload);
-      const peers = this.listening((topics) => topics.isAnyFor(topic));
-      const send = this.sender({ kind: 'message', id: UNCOUNTED, topic, payload });
+      const topic = toTopic(isSharded ? 'shard' : 'channel', channel);
+      this.localSubscriptions.deliver(topic, payload);
+      const peers = this.peersMatching((topics) => topics.matches(topic));
+      const send = this.frameSender({ kind: 'message', id: UNCOUNTED, topic, payload });
       for (const peer of peers) send(peer);
     }
   }
 
   /** Number of the cluster's clients that listen to each topic, without patterns. */
   count(topics: readonly Topic[]): readonly number[] | Promise<readonly number[]> {
-    const own = topics.map((topic) => this.here.countOf(topic));
-    const peers = this.listening((known) => topics.some((topic) => known.has(topic)));
-    return this.tally.count(own, peers, (id) => this.sender({ kind: 'question', id, topics }));
+    const localCounts = topics.map((topic) => this.localSubscriptions.subscriberCount(topic));
+    const peers = this.peersMatching((known) => topics.some((topic) => known.has(topic)));
+    return this.countAggregator.count(localCounts, peers, (id) =>
+      this.frameSender({ kind: 'question', id, topics }),
+    );
   }
 
   /** Every topic of the kind that some client of the cluster listens to. */
   topics(kind: ChannelKind): ReadonlySet<Topic> {
     const found = new Set<Topic>();
-    for (const topics of [this.here.topics, ...this.elsewhere.values()])
+    for (const topics of [this.localSubscriptions.topics, ...this.peerTopics.values()])
       for (const topic of topics) if (isOfKind(topic, kind)) found.add(topic);
     return found;
   }
@@ -188,114 +201,114 @@ export class Channels {
 
   peerUp(peer: NodeId): void {
     this.peers.add(peer);
-    if (this.isTalking) this.greet(peer);
+    if (this.isEnabled) this.sendInitialState(peer);
   }
 
   peerDown(peer: NodeId): void {
     this.peers.delete(peer);
-    this.announcements.peerDown(peer);
-    this.tally.peerDown(peer);
+    this.announcer.peerDown(peer);
+    this.countAggregator.peerDown(peer);
     // Messages from the node may have been lost.
-    this.copies.allChanged();
+    this.trackingTable.invalidateAll();
   }
 
   /** `nodes`: all nodes of the cluster now. */
   topologyChanged(nodes: readonly { readonly nodeId: NodeId }[]): void {
     const nodeIds = new Set(nodes.map(({ nodeId }) => nodeId));
-    for (const known of this.elsewhere.keys()) if (!nodeIds.has(known)) this.elsewhere.delete(known);
-    this.updateFollowed();
-    if (this.isTalking || this.node.topology().featureLevel < CHANNELS_LEVEL) return;
-    this.isTalking = true;
-    for (const peer of this.peers) this.greet(peer);
+    for (const known of this.peerTopics.keys()) if (!nodeIds.has(known)) this.peerTopics.delete(known);
+    this.updateNeedsKeyEvents();
+    if (this.isEnabled || this.node.topology().featureLevel < PUBSUB_LEVEL) return;
+    this.isEnabled = true;
+    for (const peer of this.peers) this.sendInitialState(peer);
   }
 
-  private greet(peer: NodeId): void {
-    if (this.chosenAtMs > 0) this.tellClasses(peer);
-    this.announcements.peerUp(peer);
+  private sendInitialState(peer: NodeId): void {
+    if (this.eventClassesSetAtMs > 0) this.sendEventClasses(peer);
+    this.announcer.peerUp(peer);
   }
 
-  private tellClasses(peer: NodeId): void {
-    const { chosenAtMs: atMs, events } = this;
-    if (this.isTalking) this.say(peer, 'request', { kind: 'classes', atMs, letters: events.text });
+  private sendEventClasses(peer: NodeId): void {
+    const { eventClassesSetAtMs: atMs, events } = this;
+    if (this.isEnabled) this.sendFrame(peer, 'request', { kind: 'classes', atMs, letters: events.text });
   }
 
   /** Takes a message from another node. False: it isn't about channels. */
-  received(from: NodeId, lane: Lane, message: Buffer): boolean {
-    if ((lane !== 'request' && lane !== 'reply') || !isChannelFrame(message)) return false;
-    this.take(from, decodeChannelFrame(message));
+  received(from: NodeId, stream: StreamKind, message: Buffer): boolean {
+    if ((stream !== 'request' && stream !== 'reply') || !isPubSubFrame(message)) return false;
+    this.handleFrame(from, decodePubSubFrame(message));
     return true;
   }
 
-  private take(from: NodeId, frame: ChannelFrame): void {
+  private handleFrame(from: NodeId, frame: PubSubFrame): void {
     switch (frame.kind) {
       case 'topics':
-        this.learn(from, frame.isFirst, frame.changes);
-        this.say(from, 'reply', { kind: 'heard', number: frame.number });
+        this.updatePeerTopics(from, frame.isFirst, frame.changes);
+        this.sendFrame(from, 'reply', { kind: 'heard', number: frame.number });
         break;
       case 'heard':
-        this.announcements.heard(from, frame.number);
+        this.announcer.handleAck(from, frame.number);
         break;
       case 'message': {
-        const count = this.here.deliver(frame.topic, frame.payload);
+        const count = this.localSubscriptions.deliver(frame.topic, frame.payload);
         if (frame.id !== UNCOUNTED)
-          this.say(from, 'request', { kind: 'counts', id: frame.id, counts: [count] });
+          this.sendFrame(from, 'request', { kind: 'counts', id: frame.id, counts: [count] });
         break;
       }
       case 'question': {
-        const counts = frame.topics.map((topic) => this.here.countOf(topic));
-        this.say(from, 'request', { kind: 'counts', id: frame.id, counts });
+        const counts = frame.topics.map((topic) => this.localSubscriptions.subscriberCount(topic));
+        this.sendFrame(from, 'request', { kind: 'counts', id: frame.id, counts });
         break;
       }
       case 'stale':
-        this.dropCopies(frame);
+        this.invalidateLocally(frame);
         break;
       case 'classes':
-        if (frame.atMs <= this.chosenAtMs) break;
-        this.chosenAtMs = frame.atMs;
-        this.events.adopt(frame.letters);
-        this.updateFollowed();
+        if (frame.atMs <= this.eventClassesSetAtMs) break;
+        this.eventClassesSetAtMs = frame.atMs;
+        this.events.setLocal(frame.letters);
+        this.updateNeedsKeyEvents();
         break;
       case 'counts':
-        this.tally.answered(from, frame.id, frame.counts);
+        this.countAggregator.handleReply(from, frame.id, frame.counts);
     }
   }
 
-  private learn(from: NodeId, isFirst: boolean, changes: readonly TopicChange[]): void {
-    let topics = isFirst ? undefined : this.elsewhere.get(from);
+  private updatePeerTopics(from: NodeId, isFirst: boolean, applyChanges: readonly TopicChange[]): void {
+    let topics = isFirst ? undefined : this.peerTopics.get(from);
     if (topics === undefined) {
-      topics = new Topics();
-      this.elsewhere.set(from, topics);
+      topics = new TopicSet();
+      this.peerTopics.set(from, topics);
     }
-    for (const { topic, isAdded } of changes) {
+    for (const { topic, isAdded } of applyChanges) {
       if (isAdded) topics.add(topic);
       else topics.delete(topic);
     }
-    this.updateFollowed();
+    this.updateNeedsKeyEvents();
   }
 
-  private listening(isFor: (topics: Topics) => boolean): readonly NodeId[] {
+  private peersMatching(matches: (topics: TopicSet) => boolean): readonly NodeId[] {
     const found: NodeId[] = [];
-    for (const [peer, topics] of this.elsewhere) if (topics.size > 0 && isFor(topics)) found.push(peer);
+    for (const [peer, topics] of this.peerTopics) if (topics.size > 0 && matches(topics)) found.push(peer);
     return found;
   }
 
-  private changes(
+  private applyChanges(
     topics: readonly Topic[],
     isAdded: boolean,
-    isChange: (topic: Topic) => boolean,
+    apply: (topic: Topic) => boolean,
   ): TopicChange[] {
-    const changed = topics.filter(isChange);
-    this.updateFollowed();
+    const changed = topics.filter(apply);
+    this.updateNeedsKeyEvents();
     return changed.map((topic) => ({ topic, isAdded }));
   }
 
   /** Encodes a frame once, and returns a function that sends it to a node. */
-  private sender(frame: ChannelFrame): (to: NodeId) => boolean {
-    const bytes = encodeChannelFrame(frame);
+  private frameSender(frame: PubSubFrame): (to: NodeId) => boolean {
+    const bytes = encodePubSubFrame(frame);
     return (to) => this.transport.send(to, 'reply', bytes);
   }
 
-  private say(to: NodeId, lane: Lane, frame: ChannelFrame): boolean {
-    return this.transport.send(to, lane, encodeChannelFrame(frame));
+  private sendFrame(to: NodeId, stream: StreamKind, frame: PubSubFrame): boolean {
+    return this.transport.send(to, stream, encodePubSubFrame(frame));
   }
 }

@@ -11,133 +11,141 @@
 import type { NodeId } from '../../rpc/transport/transport.js';
 import type { Env } from '../../runtime/env.js';
 import type { Topic } from './topic.js';
-import type { Topics } from './topic-set.js';
-import { encodeChannelFrame, type TopicChange } from './wire.js';
+import type { TopicSet } from './topic-set.js';
+import { encodePubSubFrame, type TopicChange } from './wire.js';
 
 /** Topics in one frame. */
-const PART_LENGTH = 1000;
+const TOPICS_PER_FRAME = 1000;
 /** Time until the next attempt when the connection had no room for a frame. */
 const RETRY_MS = 100;
 /** SUBSCRIBE does not wait longer than this for a connected peer's acknowledgement. */
-const ACKNOWLEDGED_MS_MAX = 2000;
+const ACK_TIMEOUT_MS = 2000;
 
 interface Peer {
   readonly nodeId: NodeId;
   /** Sequence number of the newest frame that was sent to the peer. */
-  sent: number;
+  sentSeq: number;
   /** Sequence number up to which the peer has acknowledged all frames. */
-  heard: number;
+  ackedSeq: number;
   /** Sequence number of the frame that ends the whole list. Until it is acknowledged, the peer may know only a part. */
-  completeAt: number;
+  fullListSeq: number;
   /** The part of the list that is not sent yet. */
-  rest: Iterator<Topic> | undefined;
-  isGone: boolean;
+  unsentTopics: Iterator<Topic> | undefined;
+  isDisconnected: boolean;
 }
 
-interface Waiting {
+interface AckWaiter {
   /** Peers, each with the frame that it must acknowledge. */
   readonly peers: readonly (readonly [Peer, number])[];
   readonly run: () => void;
 }
 
-export class Announcements {
+export class TopicAnnouncer {
   private readonly peers = new Map<NodeId, Peer>();
-  private readonly waiting = new Set<Waiting>();
+  private readonly waiters = new Set<AckWaiter>();
   /** Sequence number of the newest frame sent to any peer, so that an acknowledgement can't be taken for that of a later list. */
-  private number = 0;
+  private lastSeq = 0;
 
   constructor(
     private readonly env: Pick<Env, 'after' | 'defer'>,
-    private readonly topics: Topics,
+    private readonly topics: TopicSet,
     private readonly send: (to: NodeId, frame: Buffer) => boolean,
   ) {}
 
   /** Called when a peer is connected, and when it answers again after a silence: frames may have been lost meanwhile. */
   peerUp(nodeId: NodeId): void {
     this.peerDown(nodeId);
-    const peer: Peer = { nodeId, sent: 0, heard: 0, completeAt: 0, rest: undefined, isGone: false };
+    const peer: Peer = {
+      nodeId,
+      sentSeq: 0,
+      ackedSeq: 0,
+      fullListSeq: 0,
+      unsentTopics: undefined,
+      isDisconnected: false,
+    };
     this.peers.set(nodeId, peer);
-    this.tellAll(peer);
+    this.sendFullList(peer);
   }
 
   peerDown(nodeId: NodeId): void {
     const peer = this.peers.get(nodeId);
     if (peer === undefined) return;
-    peer.isGone = true;
+    peer.isDisconnected = true;
     this.peers.delete(nodeId);
     this.releaseAcknowledged();
   }
 
-  heard(nodeId: NodeId, number: number): void {
+  handleAck(nodeId: NodeId, seq: number): void {
     const peer = this.peers.get(nodeId);
-    if (peer === undefined || number > peer.sent) return;
-    peer.heard = number;
+    if (peer === undefined || seq > peer.sentSeq) return;
+    peer.ackedSeq = seq;
     this.releaseAcknowledged();
   }
 
-  changed(changes: readonly TopicChange[]): void {
-    if (changes.length > 0) for (const peer of this.peers.values()) this.tell(peer, changes, false);
+  announce(changes: readonly TopicChange[]): void {
+    if (changes.length > 0) for (const peer of this.peers.values()) this.sendChanges(peer, changes, false);
   }
 
   /** Calls `run` when all connected peers have acknowledged every change until now; at once if they have. */
-  whenHeard(run: () => void): void {
-    const peers = [...this.peers.values()].map((peer) => [peer, peer.sent] as const);
-    if (peers.every(isHeard)) return run();
-    const timer = this.env.after(ACKNOWLEDGED_MS_MAX, () => this.goOn(one));
-    const one: Waiting = {
+  whenAcknowledged(run: () => void): void {
+    const peers = [...this.peers.values()].map((peer) => [peer, peer.sentSeq] as const);
+    if (peers.every(hasAcknowledged)) return run();
+    const timer = this.env.after(ACK_TIMEOUT_MS, () => this.release(waiter));
+    const waiter: AckWaiter = {
       peers,
       run: () => {
         timer.cancel();
         run();
       },
     };
-    this.waiting.add(one);
+    this.waiters.add(waiter);
   }
 
   private releaseAcknowledged(): void {
-    for (const one of this.waiting) if (one.peers.every(isHeard)) this.goOn(one);
+    for (const waiter of this.waiters) if (waiter.peers.every(hasAcknowledged)) this.release(waiter);
   }
 
-  private goOn(one: Waiting): void {
-    if (this.waiting.delete(one)) one.run();
+  private release(waiter: AckWaiter): void {
+    if (this.waiters.delete(waiter)) waiter.run();
   }
 
   /** Sends the whole list. Changes in the meantime are sent as usual, so a topic may arrive twice. */
-  private tellAll(peer: Peer): void {
-    const rest = this.topics[Symbol.iterator]();
-    peer.rest = rest;
-    peer.completeAt = Number.POSITIVE_INFINITY;
-    this.tellPart(peer, rest, true);
+  private sendFullList(peer: Peer): void {
+    const unsentTopics = this.topics[Symbol.iterator]();
+    peer.unsentTopics = unsentTopics;
+    peer.fullListSeq = Number.POSITIVE_INFINITY;
+    this.sendListChunk(peer, unsentTopics, true);
   }
 
-  private tellPart(peer: Peer, rest: Iterator<Topic>, isFirst: boolean): void {
-    if (peer.isGone || peer.rest !== rest) return;
+  private sendListChunk(peer: Peer, unsentTopics: Iterator<Topic>, isFirst: boolean): void {
+    if (peer.isDisconnected || peer.unsentTopics !== unsentTopics) return;
     const changes: TopicChange[] = [];
     let isLast = false;
-    while (!isLast && changes.length < PART_LENGTH) {
-      const next = rest.next();
+    while (!isLast && changes.length < TOPICS_PER_FRAME) {
+      const next = unsentTopics.next();
       if (next.done === true) isLast = true;
       else changes.push({ topic: next.value, isAdded: true });
     }
-    if (!this.tell(peer, changes, isFirst)) return;
-    if (isLast) peer.completeAt = peer.sent;
-    else this.env.defer(() => this.tellPart(peer, rest, false));
+    if (!this.sendChanges(peer, changes, isFirst)) return;
+    if (isLast) peer.fullListSeq = peer.sentSeq;
+    else this.env.defer(() => this.sendListChunk(peer, unsentTopics, false));
   }
 
   /** Sends changes. False when that failed: the peer will get the whole list. */
-  private tell(peer: Peer, changes: readonly TopicChange[], isFirst: boolean): boolean {
-    const number = ++this.number;
-    peer.sent = number;
-    if (this.send(peer.nodeId, encodeChannelFrame({ kind: 'topics', number, isFirst, changes }))) return true;
-    peer.rest = undefined;
-    peer.completeAt = Number.POSITIVE_INFINITY;
+  private sendChanges(peer: Peer, changes: readonly TopicChange[], isFirst: boolean): boolean {
+    const seq = ++this.lastSeq;
+    peer.sentSeq = seq;
+    if (this.send(peer.nodeId, encodePubSubFrame({ kind: 'topics', number: seq, isFirst, changes })))
+      return true;
+    peer.unsentTopics = undefined;
+    peer.fullListSeq = Number.POSITIVE_INFINITY;
     this.env.after(RETRY_MS, () => {
-      if (!peer.isGone && peer.rest === undefined) this.tellAll(peer);
+      if (!peer.isDisconnected && peer.unsentTopics === undefined) this.sendFullList(peer);
     });
     return false;
   }
 }
 
-function isHeard([peer, upTo]: readonly [Peer, number]): boolean {
-  return peer.isGone || (peer.heard >= peer.completeAt && peer.heard >= upTo);
+function hasAcknowledged([peer, upTo]: readonly [Peer, number]): boolean {
+  return peer.isDisconnected || (peer.ackedSeq >= peer.fullListSeq && peer.ackedSeq >= upTo);
 }

@@ -4,9 +4,9 @@
 
 import type { ChannelKind } from '../../commands/server/session.js';
 import { globMatches } from '../../commands/util/glob.js';
-import { isOfKind, kindOf, nameOf, type Topic } from './topic.js';
+import { isOfKind, type Topic, topicKind, topicName } from './topic.js';
 
-export class Topics {
+export class TopicSet {
   /** How many there are of each kind. */
   readonly counts: Readonly<Record<ChannelKind, number>>;
   private readonly sizes = { channel: 0, pattern: 0, shard: 0, prefix: 0 };
@@ -24,17 +24,17 @@ export class Topics {
   }
 
   add(topic: Topic): void {
-    const kind = kindOf(topic);
+    const kind = topicKind(topic);
     if (kind === undefined || this.all.has(topic)) return;
     this.all.add(topic);
     this.sizes[kind]++;
-    if (kind === 'pattern') this.patterns.set(topic, nameOf(topic));
+    if (kind === 'pattern') this.patterns.set(topic, topicName(topic));
     if (kind === 'prefix') this.prefixes.add(topic);
   }
 
   delete(topic: Topic): void {
     if (!this.all.delete(topic)) return;
-    this.sizes[kindOf(topic)!]--;
+    this.sizes[topicKind(topic)!]--;
     this.patterns.delete(topic);
     this.prefixes.delete(topic);
   }
@@ -49,16 +49,16 @@ export class Topics {
   }
 
   /** Patterns that match the topic of a message; none for a sharded channel. */
-  matching(topic: Topic): readonly Topic[] {
+  matchingPatterns(topic: Topic): readonly Topic[] {
     if (this.patterns.size === 0 || !isOfKind(topic, 'channel')) return NONE;
-    const name = nameOf(topic);
-    const found: Topic[] = [];
-    for (const [pattern, glob] of this.patterns) if (globMatches(glob, name)) found.push(pattern);
-    return found;
+    const name = topicName(topic);
+    const matched: Topic[] = [];
+    for (const [pattern, glob] of this.patterns) if (globMatches(glob, name)) matched.push(pattern);
+    return matched;
   }
 
-  isAnyFor(topic: Topic): boolean {
-    return this.all.has(topic) || this.matching(topic).length > 0;
+  matches(topic: Topic): boolean {
+    return this.all.has(topic) || this.matchingPatterns(topic).length > 0;
   }
 }
 

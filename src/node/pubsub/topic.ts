@@ -7,33 +7,33 @@
  */
 
 import type { ChannelKind } from '../../commands/server/session.js';
-import { unpacked } from '../../util/bytes.js';
+import { fromLatin1 } from '../../util/bytes.js';
 
 export type Topic = string;
 
-const LETTERS: Readonly<Record<ChannelKind, string>> = {
+const KIND_LETTERS: Readonly<Record<ChannelKind, string>> = {
   channel: 'c',
   pattern: 'p',
   shard: 's',
   prefix: 'k',
 };
 const KINDS: ReadonlyMap<string, ChannelKind> = new Map(
-  Object.entries(LETTERS).map(([kind, letter]) => [letter, kind as ChannelKind]),
+  Object.entries(KIND_LETTERS).map(([kind, letter]) => [letter, kind as ChannelKind]),
 );
 
-export function topicOf(kind: ChannelKind, name: Buffer): Topic {
-  return LETTERS[kind] + name.toString('latin1');
+export function toTopic(kind: ChannelKind, name: Buffer): Topic {
+  return KIND_LETTERS[kind] + name.toString('latin1');
 }
 
 export function isOfKind(topic: Topic, kind: ChannelKind): boolean {
-  return topic.startsWith(LETTERS[kind]);
+  return topic.startsWith(KIND_LETTERS[kind]);
 }
 
 /** The topic's kind; undefined if only a later version knows it. */
-export function kindOf(topic: Topic): ChannelKind | undefined {
+export function topicKind(topic: Topic): ChannelKind | undefined {
   return KINDS.get(topic[0] ?? '');
 }
 
-export function nameOf(topic: Topic): Buffer {
-  return unpacked(topic.slice(1));
+export function topicName(topic: Topic): Buffer {
+  return fromLatin1(topic.slice(1));
 }

@@ -7,120 +7,120 @@
  * With BCAST no reads are remembered: the connection subscribes to a topic for all changes of keys with a prefix.
  */
 
-import { nameOf } from '../../slot/model/key-encoding.js';
+import { toKeyName } from '../../slot/model/key-encoding.js';
 import { ANY_KEY, type Notice } from '../../slot/model/txn.js';
-import type { StaleKeys } from '../../slot/state/client-tracking.js';
+import type { Invalidation } from '../../slot/state/client-tracking.js';
 import { invariant } from '../../util/assert.js';
 import type { Topic } from './topic.js';
 
-export interface CopyHolder {
+export interface TrackingClient {
   /** `names`: keys, as latin1 strings; undefined: any key may have changed. `writer`: the session that changed them, if known. */
-  dropCopies(names: readonly string[] | undefined, writer: string): void;
+  invalidate(names: readonly string[] | undefined, writer: string): void;
 }
 
-export interface CopiesSettings {
+export interface TrackingTableSettings {
   /** Keys tracked for all connections of the node. Beyond it the key that was read first is invalidated. */
   readonly trackingTableMaxKeys: number;
 }
 
-export class Copies {
+export class TrackingTable {
   /** Pairs of a connection and a key that it has read. */
   itemCount = 0;
-  private readonly holders = new Map<string, Set<CopyHolder>>();
+  private readonly clientsByKey = new Map<string, Set<TrackingClient>>();
   /** All tracking connections, each with the keys under which it stands in `holders`. */
-  private readonly all = new Map<CopyHolder, Set<string>>();
+  private readonly keysByClient = new Map<TrackingClient, Set<string>>();
 
-  constructor(private readonly settings: CopiesSettings) {}
+  constructor(private readonly settings: TrackingTableSettings) {}
 
-  get count(): number {
-    return this.all.size;
+  get clientCount(): number {
+    return this.keysByClient.size;
   }
 
   get keyCount(): number {
-    return this.holders.size;
+    return this.clientsByKey.size;
   }
 
-  join(holder: CopyHolder): void {
-    if (!this.all.has(holder)) this.all.set(holder, new Set());
+  addClient(client: TrackingClient): void {
+    if (!this.keysByClient.has(client)) this.keysByClient.set(client, new Set());
   }
 
   /** Forgets a connection and what it has read: a key that never changes would otherwise keep every connection that ever read it in memory. */
-  leave(holder: CopyHolder): void {
-    for (const name of this.all.get(holder) ?? []) {
-      const holders = this.holders.get(name);
-      invariant(holders?.has(holder) === true, 'a connection has a copy that its key does not list', {
+  removeClient(client: TrackingClient): void {
+    for (const name of this.keysByClient.get(client) ?? []) {
+      const clients = this.clientsByKey.get(name);
+      invariant(clients?.has(client) === true, 'a connection has a copy that its key does not list', {
         keys: this.keyCount,
       });
-      holders.delete(holder);
-      if (holders.size === 0) this.holders.delete(name);
+      clients.delete(client);
+      if (clients.size === 0) this.clientsByKey.delete(name);
       this.itemCount--;
     }
-    this.all.delete(holder);
+    this.keysByClient.delete(client);
   }
 
-  reading(holder: CopyHolder, names: readonly string[]): void {
-    const own = this.all.get(holder);
-    if (own === undefined) return;
+  trackReads(client: TrackingClient, names: readonly string[]): void {
+    const clientKeys = this.keysByClient.get(client);
+    if (clientKeys === undefined) return;
     for (const name of names) {
-      own.add(name);
-      const known = this.holders.get(name) ?? new Set();
-      if (known.size === 0) this.holders.set(name, known);
-      this.itemCount += known.has(holder) ? 0 : 1;
-      known.add(holder);
+      clientKeys.add(name);
+      const clients = this.clientsByKey.get(name) ?? new Set();
+      if (clients.size === 0) this.clientsByKey.set(name, clients);
+      this.itemCount += clients.has(client) ? 0 : 1;
+      clients.add(client);
     }
     this.trim();
   }
 
   /** Invalidates the oldest keys until no more than allowed are remembered. */
   trim(): void {
-    for (const oldest of this.holders.keys()) {
-      if (this.holders.size <= this.settings.trackingTableMaxKeys) break;
-      this.changed([oldest], '');
+    for (const oldest of this.clientsByKey.keys()) {
+      if (this.clientsByKey.size <= this.settings.trackingTableMaxKeys) break;
+      this.invalidateKeys([oldest], '');
     }
   }
 
-  changed(names: readonly string[], writer: string): void {
-    const namesByHolder = new Map<CopyHolder, string[]>();
+  invalidateKeys(names: readonly string[], writer: string): void {
+    const changedByClient = new Map<TrackingClient, string[]>();
     for (const name of names) {
-      const holders = this.holders.get(name);
-      if (holders === undefined) continue;
-      this.itemCount -= holders.size;
-      for (const holder of holders) {
-        this.all.get(holder)!.delete(name);
-        const own = namesByHolder.get(holder);
-        if (own === undefined) namesByHolder.set(holder, [name]);
-        else own.push(name);
+      const clients = this.clientsByKey.get(name);
+      if (clients === undefined) continue;
+      this.itemCount -= clients.size;
+      for (const client of clients) {
+        this.keysByClient.get(client)!.delete(name);
+        const clientKeys = changedByClient.get(client);
+        if (clientKeys === undefined) changedByClient.set(client, [name]);
+        else clientKeys.push(name);
       }
-      this.holders.delete(name);
+      this.clientsByKey.delete(name);
     }
     const { itemCount, keyCount } = this;
     invariant(itemCount >= keyCount, 'a key is tracked for no connection', { itemCount, keyCount });
-    for (const [holder, own] of namesByHolder) holder.dropCopies(own, writer);
+    for (const [client, clientKeys] of changedByClient) client.invalidate(clientKeys, writer);
   }
 
-  allChanged(): void {
-    this.holders.clear();
+  invalidateAll(): void {
+    this.clientsByKey.clear();
     this.itemCount = 0;
-    for (const names of this.all.values()) names.clear();
-    for (const holder of this.all.keys()) holder.dropCopies(undefined, '');
+    for (const names of this.keysByClient.values()) names.clear();
+    for (const client of this.keysByClient.keys()) client.invalidate(undefined, '');
   }
 }
 
 /** Changed keys, by the session that changed them, in order. */
-export function changesIn(notices: readonly Notice[]): readonly Omit<StaleKeys, 'nodeId'>[] {
+export function changedKeysByWriter(notices: readonly Notice[]): readonly Omit<Invalidation, 'nodeId'>[] {
   if (notices.includes(ANY_KEY)) return [{ names: undefined, writer: '' }];
   const changes: { writer: string; names: Set<string> }[] = [];
   for (const notice of notices) {
     if (!('event' in notice)) continue;
     const { key, writer = '' } = notice;
     if (changes.at(-1)?.writer !== writer) changes.push({ writer, names: new Set() });
-    changes.at(-1)!.names.add(nameOf(key));
+    changes.at(-1)!.names.add(toKeyName(key));
   }
   return changes.map(({ writer, names }) => ({ writer, names: [...names] }));
 }
 
 /** The names that begin with the topic's prefix. */
-export function namesUnder(topic: Topic, names: readonly string[]): readonly string[] {
+export function keysWithPrefix(topic: Topic, names: readonly string[]): readonly string[] {
   const prefix = topic.slice(1);
   return prefix === '' ? names : names.filter((name) => name.startsWith(prefix));
 }

@@ -24,7 +24,7 @@ export interface TopicChange {
   readonly isAdded: boolean;
 }
 
-export type ChannelFrame =
+export type PubSubFrame =
   | {
       readonly kind: 'topics';
       readonly number: number;
@@ -38,7 +38,7 @@ export type ChannelFrame =
   | {
       readonly kind: 'stale';
       /** Sent to subscribers of a prefix, not to connections that read the keys. */
-      readonly isFollowed: boolean;
+      readonly isBroadcast: boolean;
       readonly writer: string;
       /** Changed keys; undefined: any may have changed. */
       readonly names: readonly string[] | undefined;
@@ -46,7 +46,7 @@ export type ChannelFrame =
   | { readonly kind: 'counts'; readonly id: number; readonly counts: readonly number[] };
 
 /** Kinds in the order of their codes: append only. */
-const KINDS: readonly ChannelFrame['kind'][] = [
+const KINDS: readonly PubSubFrame['kind'][] = [
   'topics',
   'heard',
   'message',
@@ -56,31 +56,31 @@ const KINDS: readonly ChannelFrame['kind'][] = [
   'stale',
 ];
 
-export function isChannelFrame(bytes: Buffer): boolean {
+export function isPubSubFrame(bytes: Buffer): boolean {
   return bytes[0] === TAG;
 }
 
-export function encodeChannelFrame(frame: ChannelFrame): Buffer {
+export function encodePubSubFrame(frame: PubSubFrame): Buffer {
   const size = frame.kind === 'message' ? frame.topic.length + frame.payload.length + 32 : 64;
   const out = new ByteWriter(size).u8(TAG).u8(KINDS.indexOf(frame.kind));
   switch (frame.kind) {
     case 'topics':
       out.varint(frame.number).u8(frame.isFirst ? 1 : 0);
-      for (const { topic, isAdded } of frame.changes) putTopic(out.u8(isAdded ? 1 : 0), topic);
+      for (const { topic, isAdded } of frame.changes) writeTopic(out.u8(isAdded ? 1 : 0), topic);
       break;
     case 'heard':
       out.varint(frame.number);
       break;
     case 'message':
-      putTopic(out.varint(frame.id), frame.topic).bytes(frame.payload);
+      writeTopic(out.varint(frame.id), frame.topic).bytes(frame.payload);
       break;
     case 'question':
       out.varint(frame.id);
-      for (const topic of frame.topics) putTopic(out, topic);
+      for (const topic of frame.topics) writeTopic(out, topic);
       break;
     case 'stale':
-      out.varint((frame.isFollowed ? 1 : 0) + (frame.names === undefined ? 2 : 0)).text(frame.writer);
-      for (const name of frame.names ?? []) putTopic(out, name);
+      out.varint((frame.isBroadcast ? 1 : 0) + (frame.names === undefined ? 2 : 0)).text(frame.writer);
+      for (const name of frame.names ?? []) writeTopic(out, name);
       break;
     case 'classes':
       out.varint(frame.atMs).text(frame.letters);
@@ -92,14 +92,14 @@ export function encodeChannelFrame(frame: ChannelFrame): Buffer {
   return out.finish();
 }
 
-export function decodeChannelFrame(bytes: Buffer): ChannelFrame {
+export function decodePubSubFrame(bytes: Buffer): PubSubFrame {
   const input = new ByteReader(bytes, 1);
   const kind = KINDS[input.u8()];
   const number = input.varint();
   switch (kind) {
     case 'topics': {
       const isFirst = input.u8() === 1;
-      const changes = untilEnd(input, () => ({ isAdded: input.u8() === 1, topic: input.latin1() }));
+      const changes = readUntilEnd(input, () => ({ isAdded: input.u8() === 1, topic: input.latin1() }));
       return { kind, number, isFirst, changes };
     }
     case 'heard':
@@ -107,27 +107,27 @@ export function decodeChannelFrame(bytes: Buffer): ChannelFrame {
     case 'message':
       return { kind, id: number, topic: input.latin1(), payload: input.bytes() };
     case 'question':
-      return { kind, id: number, topics: untilEnd(input, () => input.latin1()) };
+      return { kind, id: number, topics: readUntilEnd(input, () => input.latin1()) };
     case 'stale': {
       const writer = input.text();
-      const names = untilEnd(input, () => input.latin1());
-      return { kind, isFollowed: number % 2 === 1, writer, names: number >= 2 ? undefined : names };
+      const names = readUntilEnd(input, () => input.latin1());
+      return { kind, isBroadcast: number % 2 === 1, writer, names: number >= 2 ? undefined : names };
     }
     case 'classes':
       return { kind, atMs: number, letters: input.text() };
     case 'counts':
-      return { kind, id: number, counts: untilEnd(input, () => input.varint()) };
+      return { kind, id: number, counts: readUntilEnd(input, () => input.varint()) };
     default:
       throw new FormatError('kind of a channel frame');
   }
 }
 
-function putTopic(out: ByteWriter, topic: Topic): ByteWriter {
-  return out.varint(topic.length).characters(topic);
+function writeTopic(out: ByteWriter, topic: Topic): ByteWriter {
+  return out.varint(topic.length).rawLatin1(topic);
 }
 
-function untilEnd<T>(input: ByteReader, item: () => T): T[] {
+function readUntilEnd<T>(input: ByteReader, readItem: () => T): T[] {
   const items: T[] = [];
-  while (input.remaining > 0) items.push(item());
+  while (input.remaining > 0) items.push(readItem());
   return items;
 }

@@ -14,10 +14,10 @@ import {
 } from '../../rpc/services/backup-service.js';
 import { type Env, pause } from '../../runtime/env.js';
 import type { Checkpointer } from '../../slot/checkpoint/checkpointer.js';
-import { stepGroup } from '../../slot/model/request-body.js';
+import { internalBatch } from '../../slot/model/request-body.js';
 import type { Outcome, SlotRequest } from '../../slot/requests/request.js';
-import { RowCutter } from '../../slot/snapshot/row-stream.js';
-import { chunksOf, openSnapshotView } from '../../slot/snapshot/sender.js';
+import { RowChunker } from '../../slot/snapshot/row-stream.js';
+import { openSnapshotView, snapshotChunks } from '../../slot/snapshot/sender.js';
 import { Throttle } from '../../slot/snapshot/throttle.js';
 import { encodeMeta } from '../../slot/state/record-codec.js';
 import type { Binlog, BinlogEntry } from '../../storage/binlog/binlog.js';
@@ -27,7 +27,7 @@ import { u32 } from '../../util/bytes.js';
 import type { NodeSlot } from '../node-slot.js';
 
 /** The parts of the node that are used here. */
-export interface SlotReaderHost {
+export interface BackupReaderDeps {
   readonly engine: ViewableEngine;
   readonly binlog: Binlog;
   readonly checkpointer: Checkpointer;
@@ -39,27 +39,27 @@ export interface SlotReaderHost {
   };
 }
 
-const CONFIRM_MS_MAX = 5000;
+const CONFIRM_TIMEOUT_MS = 5000;
 const READ_BYTES = 1024 * 1024;
 
-export class LedSlots implements SlotReader {
+export class BackupReader implements SlotReader {
   private readonly throttle: Throttle;
-  private asked = 0;
+  private requestCount = 0;
 
-  constructor(private readonly node: SlotReaderHost) {
+  constructor(private readonly node: BackupReaderDeps) {
     this.throttle = new Throttle(node.router.env, node.settings.snapshot);
   }
 
   async *readState(groupId: number): AsyncGenerator<StatePart, void> {
     const { checkpointer, engine, router, settings } = this.node;
-    const slot = await this.led(groupId);
+    const slot = await this.confirmLeadership(groupId);
     const view = await openSnapshotView(engine, checkpointer, slot);
     // There is no checkpoint yet, so the log is complete.
     if (view === undefined) return;
     try {
       yield { meta: encodeMeta(view.meta) };
-      for await (const rows of chunksOf(view, new RowCutter(settings.snapshot.chunkBytes))) {
-        const waitMs = this.throttle.take(rows.length);
+      for await (const rows of snapshotChunks(view, new RowChunker(settings.snapshot.chunkBytes))) {
+        const waitMs = this.throttle.reserve(rows.length);
         if (waitMs > 0) await pause(router.env, waitMs);
         yield { rows };
       }
@@ -69,31 +69,31 @@ export class LedSlots implements SlotReader {
   }
 
   async *readLog(groupId: number, afterIndex: number): AsyncGenerator<LogPart, void> {
-    const slot = await this.led(groupId);
+    const slot = await this.confirmLeadership(groupId);
     const { commitIndex: last, lastIndex } = slot.status;
     // Entries still being replicated are stamped earlier than now, so the committed log is complete up to now only if there are none.
-    const isQuiet = lastIndex === last && slot.appliedTo.index === last;
+    const isFullyApplied = lastIndex === last && slot.appliedPosition.index === last;
     const nowMs = slot.clock.nowMs();
-    yield { lastIndex: last, nowMs, throughMs: isQuiet ? nowMs : slot.clock.lastStampMs };
+    yield { lastIndex: last, nowMs, throughMs: isFullyApplied ? nowMs : slot.clock.lastStampMs };
     for (let next = afterIndex + 1; next <= last; ) {
-      const read = await this.node.binlog.read(slot.replicaId, next, READ_BYTES);
-      const entries = read.filter(({ index }) => index <= last);
+      const batch = await this.node.binlog.read(slot.replicaId, next, READ_BYTES);
+      const entries = batch.filter(({ index }) => index <= last);
       if (entries[0]?.index !== next)
         throw new NotReadable('gone', `the log of slot group ${groupId} begins after entry ${next}`);
       next += entries.length;
-      yield* framed(entries);
+      yield* frameEntries(entries);
     }
   }
 
-  private async led(groupId: number): Promise<NodeSlot> {
+  private async confirmLeadership(groupId: number): Promise<NodeSlot> {
     const slot = this.node.replicas.get(groupId);
     const outcome = await new Promise<Outcome<Reply>>((done) => {
-      const deadlineMs = this.node.router.env.monotonicMs() + CONFIRM_MS_MAX;
-      const group = stepGroup({ kind: 'confirm', unit: undefined });
-      const session = `backup:${++this.asked}`;
+      const deadlineMs = this.node.router.env.monotonicMs() + CONFIRM_TIMEOUT_MS;
+      const body = internalBatch({ kind: 'confirm', txnId: undefined });
+      const session = `backup:${++this.requestCount}`;
       this.node.router.local.execute(
         groupId,
-        { session, kind: 'read', here: false, group, deadlineMs, done },
+        { session, kind: 'read', allowFollowerRead: false, body, deadlineMs, done },
         0,
       );
     });
@@ -103,24 +103,24 @@ export class LedSlots implements SlotReader {
   }
 }
 
-function* framed(entries: readonly BinlogEntry[]): Iterable<LogPart> {
-  const run = encodeEntries(entries);
-  const frame = Buffer.concat([u32(run.length), run]);
+function* frameEntries(entries: readonly BinlogEntry[]): Iterable<LogPart> {
+  const encoded = encodeEntries(entries);
+  const frame = Buffer.concat([u32(encoded.length), encoded]);
   for (let at = 0; at < frame.length; at += READ_BYTES)
     yield { entries: frame.subarray(at, at + READ_BYTES) };
 }
 
 /** `node`: undefined until its data is open. */
-export function ledSlotsOf(node: () => SlotReaderHost | undefined): SlotReader {
-  let slots: LedSlots | undefined;
-  const opened = (): LedSlots => {
-    const there = node();
-    if (there === undefined) throw new NotReadable('elsewhere', 'the node is starting');
-    slots ??= new LedSlots(there);
-    return slots;
+export function createBackupReader(node: () => BackupReaderDeps | undefined): SlotReader {
+  let reader: BackupReader | undefined;
+  const getReader = (): BackupReader => {
+    const openNode = node();
+    if (openNode === undefined) throw new NotReadable('elsewhere', 'the node is starting');
+    reader ??= new BackupReader(openNode);
+    return reader;
   };
   return {
-    readState: (groupId) => opened().readState(groupId),
-    readLog: (groupId, afterIndex) => opened().readLog(groupId, afterIndex),
+    readState: (groupId) => getReader().readState(groupId),
+    readLog: (groupId, afterIndex) => getReader().readLog(groupId, afterIndex),
   };
 }

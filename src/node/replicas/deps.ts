@@ -5,38 +5,38 @@ import type { Reply } from '../../resp/reply.js';
 import type { Env } from '../../runtime/env.js';
 import type { Waiter } from '../../slot/blocked/blocked-clients.js';
 import type { Checkpointer } from '../../slot/checkpoint/checkpointer.js';
-import type { PartedEngine } from '../../slot/engine/range-mapped-engine.js';
+import type { RangeMappedEngine } from '../../slot/engine/range-mapped-engine.js';
 import type { ClusterTime } from '../../slot/model/cluster-time.js';
 import type { StateMachine } from '../../slot/model/state-machine.js';
-import type { Pump } from '../../slot/raft-scheduler.js';
+import type { RaftScheduler } from '../../slot/raft-scheduler.js';
 import type { SlotSettings } from '../../slot/slot.js';
 import type { SlotSnapshots } from '../../slot/snapshot/install.js';
 import type { SharedPool } from '../../slot/state/pool/shared-pool.js';
 import type { Binlog, BinlogEntry } from '../../storage/binlog/binlog.js';
 import type { RollbackGuard } from '../identity/rollback-guard.js';
 import type { NodeSlot } from '../node-slot.js';
-import type { Channels } from '../pubsub/pubsub.js';
+import type { PubSub } from '../pubsub/pubsub.js';
 import type { Leadership } from '../routing/forwarder.js';
 import type { CostScope } from '../stats/command-costs.js';
 import type { TopologyView } from '../topology/topology-view.js';
-import type { DamageParts } from './corrupt-replicas.js';
+import type { CorruptReplicasDeps } from './corrupt-replicas.js';
 
-export interface ReplicasParts extends DamageParts {
+export interface ReplicasDeps extends CorruptReplicasDeps {
   readonly env: Env;
-  readonly engine: PartedEngine;
+  readonly engine: RangeMappedEngine;
   readonly binlog: Binlog;
-  readonly pump: Pump<Reply>;
+  readonly scheduler: RaftScheduler<Reply>;
   readonly checkpointer: Checkpointer;
-  readonly machineIn: (place: CostScope) => StateMachine<Reply>;
+  readonly stateMachineFor: (scope: CostScope) => StateMachine<Reply>;
   readonly settings: SlotSettings;
   readonly pool: SharedPool;
   readonly snapshots: SlotSnapshots<NodeSlot>;
-  readonly post: (toNodeId: number, groupId: number, message: Message) => void;
+  readonly sendRaftMessage: (toNodeId: number, groupId: number, message: Message) => void;
   /** Called when a group's leader has sent a message to a member that doesn't exist on this node yet. */
-  readonly leaderHeard: (groupId: number, leader: Leadership) => void;
+  readonly onLeaderDiscovered: (groupId: number, leader: Leadership) => void;
   readonly statusChanged: (slot: NodeSlot) => void;
   readonly entryApplied: (slot: NodeSlot, entry: BinlogEntry) => void;
-  readonly channels: () => Pick<Channels, 'copiesAreOld' | 'keysAreFollowed' | 'tellAll'>;
+  readonly channels: () => Pick<PubSub, 'invalidateKeys' | 'needsKeyEvents' | 'publishNotices'>;
   /** Wakes a blocked client of this node or another; with an empty session, all of that node's clients that wait in the group. */
   readonly wakeClient: (groupId: number, waiter: Waiter) => boolean;
   readonly isDown: (nodeId: number) => boolean;
@@ -45,5 +45,5 @@ export interface ReplicasParts extends DamageParts {
   readonly intervalOf: TopologyView['intervalOf'];
   readonly announceBusy: (forMs: number) => void;
   readonly rollbackGuard?: RollbackGuard | undefined;
-  readonly fatal: (why: unknown) => void;
+  readonly fatal: (reason: unknown) => void;
 }

@@ -12,18 +12,18 @@
  * members are all full could elect no leader to read from. A starved member answers only messages that need no disk, so the number of waiting ones is
  * bounded.
  */
-import { takesRoom } from '../../commands/core/state-machine.js';
+import { mayNeedSpace } from '../../commands/core/state-machine.js';
 import type { Entry, Message } from '../../raft/message.js';
 import { quorumValue } from '../../raft/quorum.js';
 import type { RaftStatus } from '../../raft/ready.js';
 import type { NodeId } from '../../rpc/transport/transport.js';
-import { ENTRY_HEAD_BYTES_MAX } from '../../slot/model/log-entry.js';
-import { nodeOf } from '../../slot/model/replica-descriptor.js';
-import type { Group } from '../../slot/model/request-body.js';
-import { AMPLE, LOW, RESERVED, type Space, STARVED } from '../../storage/disk-space.js';
+import { ENTRY_HEADER_BYTES_MAX } from '../../slot/model/log-entry.js';
+import { nodeIdOf } from '../../slot/model/replica-descriptor.js';
+import type { RequestBody } from '../../slot/model/request-body.js';
+import { DISK_CRITICAL, DISK_FULL, DISK_LOW, DISK_OK, type DiskState } from '../../storage/disk-space.js';
 
 /** Messages that a follower takes while its disk is full: they need nothing saved before the answer, or no answer. */
-const TAKEN_WHILE_STARVED: ReadonlySet<Message['kind']> = new Set([
+const ACCEPTED_WHEN_FULL: ReadonlySet<Message['kind']> = new Set([
   'appendReply',
   'heartbeat',
   'heartbeatReply',
@@ -35,51 +35,51 @@ const TAKEN_WHILE_STARVED: ReadonlySet<Message['kind']> = new Set([
 ]);
 
 export class DiskPressure {
-  own: Space = AMPLE;
+  localSpace: DiskState = DISK_OK;
   nodeId: NodeId = 0;
   /** The levels of peers that have reported a shortage. A higher level means less free space. */
   private readonly peers = new Map<NodeId, number>();
 
-  heard(peer: NodeId, space: number): void {
-    if (space === AMPLE) this.peers.delete(peer);
+  onPeerReport(peer: NodeId, space: number): void {
+    if (space === DISK_OK) this.peers.delete(peer);
     else this.peers.set(peer, space);
   }
 
-  forget(peer: NodeId): void {
+  removePeer(peer: NodeId): void {
     this.peers.delete(peer);
   }
 
   /** The node's space; AMPLE unless it has reported less. */
-  of(nodeId: NodeId): number {
-    return nodeId === this.nodeId ? this.own : (this.peers.get(nodeId) ?? AMPLE);
+  spaceOf(nodeId: NodeId): number {
+    return nodeId === this.nodeId ? this.localSpace : (this.peers.get(nodeId) ?? DISK_OK);
   }
 
   /** Whether this leader must refuse the write. It is called for each write, so `leader.status` is read only while some disk is low. */
-  refuses(leader: { readonly status: Pick<RaftStatus, 'configuration'> }, group: Group): boolean {
-    if (this.own === AMPLE && this.peers.size === 0) return false;
-    if (this.own >= RESERVED) return true;
-    const space = -quorumValue(leader.status.configuration, (member) => -this.of(nodeOf(member)));
-    if (space < LOW) return false;
-    if (space >= RESERVED) return true;
+  rejects(leader: { readonly status: Pick<RaftStatus, 'configuration'> }, body: RequestBody): boolean {
+    if (this.localSpace === DISK_OK && this.peers.size === 0) return false;
+    if (this.localSpace >= DISK_CRITICAL) return true;
+    const space = -quorumValue(leader.status.configuration, (member) => -this.spaceOf(nodeIdOf(member)));
+    if (space < DISK_LOW) return false;
+    if (space >= DISK_CRITICAL) return true;
     // Only a unit's `lock` step is refused: its later steps must get through.
-    return group.kind === 'step' ? group.step.kind === 'lock' : group.commands.some(takesRoom);
+    return body.kind === 'step' ? body.command.kind === 'lock' : body.commands.some(mayNeedSpace);
   }
 
   /** Whether this node can afford to take the message. A message that is not taken is sent again. */
-  takes(message: Message, role: RaftStatus['role']): boolean {
-    if (this.own < RESERVED || role === 'leader') return true;
-    if (this.own === STARVED) return TAKEN_WHILE_STARVED.has(message.kind);
-    return message.kind !== 'append' || message.entries.every(isSmall);
+  acceptsMessage(message: Message, role: RaftStatus['role']): boolean {
+    if (this.localSpace < DISK_CRITICAL || role === 'leader') return true;
+    if (this.localSpace === DISK_FULL) return ACCEPTED_WHEN_FULL.has(message.kind);
+    return message.kind !== 'append' || message.entries.every(hasNoClientCommands);
   }
 
   /** Whether the message must not be sent: its receiver takes no entries. */
-  holdsBack(message: Message): boolean {
+  shouldWithhold(message: Message): boolean {
     if (this.peers.size === 0 || message.kind !== 'append') return false;
-    return this.of(nodeOf(message.to)) >= RESERVED && !message.entries.every(isSmall);
+    return this.spaceOf(nodeIdOf(message.to)) >= DISK_CRITICAL && !message.entries.every(hasNoClientCommands);
   }
 }
 
 /** Whether the entry has no command of a client. */
-function isSmall({ kind, data }: Entry): boolean {
-  return kind !== 'command' || data.length <= ENTRY_HEAD_BYTES_MAX;
+function hasNoClientCommands({ kind, data }: Entry): boolean {
+  return kind !== 'command' || data.length <= ENTRY_HEADER_BYTES_MAX;
 }

@@ -9,15 +9,15 @@ import type { Checkpointer } from '../../slot/checkpoint/checkpointer.js';
 import type { ViewableEngine } from '../../storage/engine/read-view.js';
 import type { NodeSettings } from '../config/settings.js';
 import type { Forwarder } from '../routing/forwarder.js';
-import type { Leaders } from '../routing/leader-cache.js';
-import { SlotChanges } from '../splits/split-merge-scheduler.js';
+import type { LeaderCache } from '../routing/leader-cache.js';
+import { SplitMergeScheduler } from '../splits/split-merge-scheduler.js';
 import type { TopologyView } from '../topology/topology-view.js';
-import { Memberships } from './membership-changer.js';
-import { Removals } from './replica-gc.js';
+import { MembershipChanger } from './membership-changer.js';
+import { ReplicaGc } from './replica-gc.js';
 import type { Replicas } from './replicas.js';
-import { Survivors } from './unsafe-recovery.js';
+import { UnsafeRecovery } from './unsafe-recovery.js';
 
-export interface MembershipReconcilerParts {
+export interface GroupMaintenanceDeps {
   readonly env: Env;
   readonly node: {
     readonly nodeId: number;
@@ -28,51 +28,51 @@ export interface MembershipReconcilerParts {
     members(groupId: number): readonly number[];
   };
   readonly replicas: Replicas;
-  readonly leaders: Leaders;
+  readonly leaders: LeaderCache;
   readonly forwarder: Forwarder;
   /** Schedules an early report to PM. */
   readonly reporter: { soon(): void };
 }
 
-export class MembershipReconciler {
-  private readonly memberships: Memberships;
-  private readonly removals: Removals;
-  private readonly survivors: Survivors;
-  private readonly slotChanges: SlotChanges;
+export class GroupMaintenance {
+  private readonly membershipChanger: MembershipChanger;
+  private readonly replicaGc: ReplicaGc;
+  private readonly unsafeRecovery: UnsafeRecovery;
+  private readonly splitMergeScheduler: SplitMergeScheduler;
 
-  constructor({ env, node, replicas, leaders, forwarder, reporter }: MembershipReconcilerParts) {
+  constructor({ env, node, replicas, leaders, forwarder, reporter }: GroupMaintenanceDeps) {
     const desired = (groupId: number): readonly MemberId[] | undefined =>
       node.publishedTopology().desired(groupId);
     const aliveMs = node.settings.slot.raft.electionTimeoutMs;
-    const settled = (): void => reporter.soon();
-    this.memberships = new Memberships({
+    const onSettled = (): void => reporter.soon();
+    this.membershipChanger = new MembershipChanger({
       env,
       replicas,
-      restless: replicas.newRestless(),
+      activeReplicas: replicas.trackActiveReplicas(),
       desired,
       aliveMs,
-      settled,
+      onSettled,
     });
-    this.removals = new Removals({ env, node, replicas, desired, leaders, forwarder });
-    this.slotChanges = new SlotChanges({
+    this.replicaGc = new ReplicaGc({ env, node, replicas, desired, leaders, forwarder });
+    this.splitMergeScheduler = new SplitMergeScheduler({
       ...{ env, replicas, engine: node.engine, checkpointer: node.checkpointer },
       topology: () => node.publishedTopology(),
       aliveMs,
     });
-    this.survivors = new Survivors({ env, replicas, topology: () => node.publishedTopology() });
+    this.unsafeRecovery = new UnsafeRecovery({ env, replicas, topology: () => node.publishedTopology() });
   }
 
   start(): void {
-    this.memberships.start();
-    this.removals.start();
-    this.survivors.start();
-    this.slotChanges.start();
+    this.membershipChanger.start();
+    this.replicaGc.start();
+    this.unsafeRecovery.start();
+    this.splitMergeScheduler.start();
   }
 
   close(): void {
-    this.memberships.close();
-    this.removals.close();
-    this.survivors.close();
-    this.slotChanges.close();
+    this.membershipChanger.close();
+    this.replicaGc.close();
+    this.unsafeRecovery.close();
+    this.splitMergeScheduler.close();
   }
 }

@@ -14,115 +14,124 @@ import {
   type SnapshotMessage,
 } from '../../slot/snapshot/codec.js';
 import { SnapshotReceiver } from '../../slot/snapshot/receiver.js';
-import type { SnapshotFigures, SnapshotsParts } from './snapshot-deps.js';
+import type { SnapshotStats, SnapshotsDeps } from './snapshot-deps.js';
 
 interface Incoming<R> {
   readonly slot: Slot<R>;
   readonly receiver: SnapshotReceiver;
-  readonly over: Promise<void>;
+  readonly finished: Promise<void>;
 }
 
 export class IncomingSnapshots<R> {
   /** Snapshots by transfer. A replaced one stays until its last write is done. */
-  private readonly underWay = new Map<string, Incoming<R>>();
+  private readonly inProgress = new Map<string, Incoming<R>>();
   private closed = false;
 
   constructor(
-    private readonly parts: SnapshotsParts<R>,
-    private readonly figures: SnapshotFigures,
+    private readonly deps: SnapshotsDeps<R>,
+    private readonly stats: SnapshotStats,
   ) {}
 
   get active(): number {
-    return this.underWay.size;
+    return this.inProgress.size;
   }
 
   get progress(): readonly IncomingSnapshot[] {
-    return [...this.underWay.values()].map(({ slot, receiver }) => ({
+    return [...this.inProgress.values()].map(({ slot, receiver }) => ({
       groupId: slot.descriptor.groupId,
       bytes: receiver.bytes,
     }));
   }
 
-  received(from: NodeId, message: SnapshotMessage): void {
-    if (message.kind === 'begin') this.begin(from, message);
-    else this.underWay.get(message.transferId)?.receiver.take(message);
+  onMessage(from: NodeId, message: SnapshotMessage): void {
+    if (message.kind === 'begin') this.handleOffer(from, message);
+    else this.inProgress.get(message.transferId)?.receiver.onMessage(message);
   }
 
   /** Stops all. Installations whose mark is in the binlog are finished by the next start. */
   async close(): Promise<void> {
     this.closed = true;
-    const ending = [...this.underWay.values()];
-    for (const { slot, receiver } of ending) {
+    const transfers = [...this.inProgress.values()];
+    for (const { slot, receiver } of transfers) {
       receiver.cancel('the node stops');
-      slot.installs.close();
+      slot.installer.close();
     }
-    await Promise.all(ending.map(({ over }) => over));
+    await Promise.all(transfers.map(({ finished }) => finished));
   }
 
-  private begin(from: NodeId, begin: SnapshotBegin): void {
-    const { transferId } = begin;
-    const answer = (ack: SnapshotAck): void =>
-      void this.parts.send(from, 'snapshotAck', encodeSnapshotAck(ack));
-    const slot = this.parts.slotOf(begin.groupId);
-    if (slot === undefined) return answer({ kind: 'refused', transferId, why: 'no such replica' });
-    const why = this.refusal(slot, begin);
-    if (why !== undefined) return answer({ kind: 'refused', transferId, why });
-    if (this.othersThan(slot) >= this.parts.settings.incomingMax) return answer({ kind: 'busy', transferId });
-    for (const { receiver } of this.of(slot)) receiver.cancel('replaced by a newer one');
-    this.start(slot, begin, answer);
+  private handleOffer(from: NodeId, offer: SnapshotBegin): void {
+    const { transferId } = offer;
+    const sendAck = (ack: SnapshotAck): void =>
+      void this.deps.send(from, 'snapshotAck', encodeSnapshotAck(ack));
+    const slot = this.deps.getSlot(offer.groupId);
+    if (slot === undefined) return sendAck({ kind: 'refused', transferId, reason: 'no such replica' });
+    const reason = this.findRejectionReason(slot, offer);
+    if (reason !== undefined) return sendAck({ kind: 'refused', transferId, reason });
+    if (this.countOtherTransfers(slot) >= this.deps.settings.incomingMax)
+      return sendAck({ kind: 'busy', transferId });
+    for (const { receiver } of this.transfersFor(slot)) receiver.cancel('replaced by a newer one');
+    this.start(slot, offer, sendAck);
   }
 
-  private refusal(slot: Slot<R>, begin: SnapshotBegin): string | undefined {
-    const { from, to, term, meta, transferId } = begin;
-    if (this.closed || slot.descriptor.memberId !== to || this.underWay.has(transferId))
+  private findRejectionReason(slot: Slot<R>, offer: SnapshotBegin): string | undefined {
+    const { from, to, term, meta, transferId } = offer;
+    if (this.closed || slot.descriptor.memberId !== to || this.inProgress.has(transferId))
       return 'not for this replica';
     const { appliedIndex: index, appliedTerm, configuration } = meta;
-    const mark = { index, term: appliedTerm, configuration };
-    if (!slot.offered({ kind: 'snapshot', from, to, term, mark })) return 'not needed';
-    if (this.parts.diskLow()) return 'the disk is nearly full';
-    const installing = this.of(slot).some(({ receiver }) => receiver.isInstalling);
+    const metadata = { index, term: appliedTerm, configuration };
+    if (!slot.onSnapshotOffered({ kind: 'snapshot', from, to, term, metadata })) return 'not needed';
+    if (this.deps.diskLow()) return 'the disk is nearly full';
+    const installing = this.transfersFor(slot).some(({ receiver }) => receiver.isInstalling);
     return installing ? 'another one is being installed' : undefined;
   }
 
   /** Number of snapshots that are being received for other replicas. */
-  private othersThan(slot: Slot<R>): number {
-    return [...this.underWay.values()].filter((one) => one.slot !== slot && one.receiver.why === '').length;
+  private countOtherTransfers(slot: Slot<R>): number {
+    return [...this.inProgress.values()].filter(
+      (transfer) => transfer.slot !== slot && transfer.receiver.reason === '',
+    ).length;
   }
 
-  private of(slot: Slot<R>): Incoming<R>[] {
-    return [...this.underWay.values()].filter((one) => one.slot === slot && one.receiver.why === '');
+  private transfersFor(slot: Slot<R>): Incoming<R>[] {
+    return [...this.inProgress.values()].filter(
+      (transfer) => transfer.slot === slot && transfer.receiver.reason === '',
+    );
   }
 
-  private start(slot: Slot<R>, begin: SnapshotBegin, answer: (ack: SnapshotAck) => void): void {
-    const { env, engine, checkpointer, settings, diskLow } = this.parts;
+  private start(slot: Slot<R>, offer: SnapshotBegin, sendAck: (ack: SnapshotAck) => void): void {
+    const { env, engine, checkpointer, settings, diskLow } = this.deps;
     const receiver = new SnapshotReceiver({
       env,
       engine,
       checkpointer,
       silenceMs: settings.silenceMs,
-      begin,
-      answer,
+      begin: offer,
+      sendAck,
       diskLow,
-      install: (snapshot) => slot.installs.put(snapshot),
+      install: (snapshot) => slot.installer.install(snapshot),
     });
-    this.underWay.set(begin.transferId, { slot, receiver, over: this.follow(slot, begin, receiver) });
+    this.inProgress.set(offer.transferId, {
+      slot,
+      receiver,
+      finished: this.runTransfer(slot, offer, receiver),
+    });
   }
 
-  private async follow(slot: Slot<R>, begin: SnapshotBegin, receiver: SnapshotReceiver): Promise<void> {
-    const { env, fatal } = this.parts;
-    const { groupId, slot: number } = slot.descriptor;
+  private async runTransfer(slot: Slot<R>, offer: SnapshotBegin, receiver: SnapshotReceiver): Promise<void> {
+    const { env, fatal } = this.deps;
+    const { groupId, slot: slotNumber } = slot.descriptor;
     try {
       const installed = await receiver.run();
-      const { bytes, why } = receiver;
-      this.figures.receivedBytes += bytes;
-      if (installed) this.figures.received++;
-      else this.figures.failed++;
-      const index = begin.meta.appliedIndex;
-      if (installed) env.log.info('installed a snapshot', { groupId, slot: number, index, bytes });
-      else env.log.warn('a snapshot was not installed', { groupId, slot: number, index, why });
-    } catch (why) {
-      fatal(why);
+      const { bytes, reason } = receiver;
+      this.stats.receivedBytes += bytes;
+      if (installed) this.stats.received++;
+      else this.stats.failed++;
+      const index = offer.meta.appliedIndex;
+      if (installed) env.log.info('installed a snapshot', { groupId, slot: slotNumber, index, bytes });
+      else env.log.warn('a snapshot was not installed', { groupId, slot: slotNumber, index, why: reason });
+    } catch (error) {
+      fatal(error);
     }
-    this.underWay.delete(begin.transferId);
+    this.inProgress.delete(offer.transferId);
   }
 }

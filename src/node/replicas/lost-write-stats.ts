@@ -3,7 +3,7 @@ import type { Log } from '../../runtime/env.js';
 import type { LostWriteCount } from '../../slot/async/lost-writes.js';
 import type { NodeSlot } from '../node-slot.js';
 
-export class CutFigures {
+export class LostWriteStats {
   /** Replicas whose state went back to its last checkpoint. */
   rollbacks = 0;
   writes = 0;
@@ -12,19 +12,24 @@ export class CutFigures {
 
   constructor(private readonly log: Log) {}
 
-  readonly writesCut = ({ descriptor }: NodeSlot, count: LostWriteCount): void => {
+  readonly onWritesLost = ({ descriptor }: NodeSlot, count: LostWriteCount): void => {
     const { groupId, tableId, slot } = descriptor;
-    const { writes, keys, doubtfulWrites } = count;
+    const { writes, keys, uncertainWrites } = count;
     this.writes += writes;
     this.keys += keys;
-    this.doubtfulWrites += doubtfulWrites;
-    const words = 'writes of an async table were cut: another leader had not got them';
-    this.log.warn(words, { groupId, tableId, slot, writes, keys, doubtfulWrites });
+    this.doubtfulWrites += uncertainWrites;
+    const message = 'writes of an async table were cut: another leader had not got them';
+    this.log.warn(message, { groupId, tableId, slot, writes, keys, doubtfulWrites: uncertainWrites });
   };
 
-  readonly rolledBack = ({ descriptor, appliedTo }: NodeSlot): void => {
+  readonly onRolledBack = ({ descriptor, appliedPosition }: NodeSlot): void => {
     const { groupId, tableId, slot } = descriptor;
     this.rollbacks++;
-    this.log.info('a replica went back to its last checkpoint', { groupId, tableId, slot, ...appliedTo });
+    this.log.info('a replica went back to its last checkpoint', {
+      groupId,
+      tableId,
+      slot,
+      ...appliedPosition,
+    });
   };
 }

@@ -7,47 +7,47 @@
 
 import type { MemberId } from '../../raft/message.js';
 import { type Env, every, type Timer } from '../../runtime/env.js';
-import { nodeOf } from '../../slot/model/replica-descriptor.js';
+import { nodeIdOf } from '../../slot/model/replica-descriptor.js';
 import type { NodeSlot } from '../node-slot.js';
-import { type MembershipStep, planMembers } from '../topology/membership-plan.js';
-import type { RestlessSlots } from './active-replicas.js';
+import { type MembershipStep, planMembershipStep } from '../topology/membership-plan.js';
+import type { RecentlyActiveReplicas } from './active-replicas.js';
 import type { Replicas } from './replicas.js';
 
-export interface MembershipsParts {
+export interface MembershipChangerDeps {
   readonly env: Env;
   readonly replicas: Pick<Replicas, 'all'>;
-  readonly restless: Pick<RestlessSlots, 'take' | 'keep'>;
+  readonly activeReplicas: Pick<RecentlyActiveReplicas, 'take' | 'markActive'>;
   /** A group's desired members; undefined if they never differed from the initial voters, or the group is not known. */
   readonly desired: (groupId: number) => readonly MemberId[] | undefined;
   /** How recently a peer must have answered to count as alive. */
   readonly aliveMs: number;
   /** Called when a group led here has reached its desired members. */
-  readonly settled: () => void;
+  readonly onSettled: () => void;
 }
 
-const CHECK_MS = 200;
+const CHECK_INTERVAL_MS = 200;
 /** Attempts of one leadership to hand over before an undesired leader removes itself instead. */
-const HAND_OVERS_MAX = 3;
+const TRANSFER_ATTEMPTS_MAX = 3;
 
 /** What the last round recorded of a group that has not reached its desired members. */
-interface Work {
+interface ChangeProgress {
   readonly term: number;
-  readonly handOvers: number;
+  readonly transferAttempts: number;
   /** Why the change waits, kept so that each reason is logged once. */
-  readonly why: string;
+  readonly reason: string;
 }
 
-const NEW_WORK: Work = { term: 0, handOvers: 0, why: '' };
+const INITIAL_PROGRESS: ChangeProgress = { term: 0, transferAttempts: 0, reason: '' };
 
-export class Memberships {
+export class MembershipChanger {
   /** Unfinished work by group, for groups that this node leads. */
-  private work = new Map<number, Work>();
+  private progress = new Map<number, ChangeProgress>();
   private timer: Timer | undefined;
 
-  constructor(private readonly parts: MembershipsParts) {}
+  constructor(private readonly deps: MembershipChangerDeps) {}
 
   start(): void {
-    this.timer = every(this.parts.env, CHECK_MS, () => this.advanceGroups());
+    this.timer = every(this.deps.env, CHECK_INTERVAL_MS, () => this.advanceGroups());
   }
 
   close(): void {
@@ -55,72 +55,80 @@ export class Memberships {
   }
 
   private advanceGroups(): void {
-    const before = this.work;
-    this.work = new Map();
-    const { replicas, restless } = this.parts;
-    let expected: ReadonlySet<number | undefined> | undefined;
-    for (const slot of restless.take()) {
+    const previous = this.progress;
+    this.progress = new Map();
+    const { replicas, activeReplicas } = this.deps;
+    let mergeSourceIds: ReadonlySet<number | undefined> | undefined;
+    for (const slot of activeReplicas.take()) {
       const { groupId } = slot.descriptor;
-      const desired = slot.isLeader ? this.parts.desired(groupId) : undefined;
+      const desired = slot.isLeader ? this.deps.desired(groupId) : undefined;
       if (desired === undefined) continue;
-      expected ??= new Set([...replicas.all].map(({ state }) => state.own.expectedSource));
+      mergeSourceIds ??= new Set([...replicas.all].map(({ state }) => state.ownership.expectedSource));
       // Skip both slots of a merge: their members must stay the same until it is done.
-      const isIts = !slot.reshaping.isBusy && !expected.has(groupId);
-      if (isIts) this.advanceGroup(slot, desired, before.get(groupId));
-      if (!isIts || this.work.has(groupId)) restless.keep(slot);
+      const canChange = !slot.splitMerge.isBusy && !mergeSourceIds.has(groupId);
+      if (canChange) this.advanceGroup(slot, desired, previous.get(groupId));
+      if (!canChange || this.progress.has(groupId)) activeReplicas.markActive(slot);
     }
   }
 
-  private advanceGroup(slot: NodeSlot, desired: readonly MemberId[], before: Work | undefined): void {
+  private advanceGroup(
+    slot: NodeSlot,
+    desired: readonly MemberId[],
+    previous: ChangeProgress | undefined,
+  ): void {
     const { groupId } = slot.descriptor;
     const { term, configuration, lastIndex, transferringTo } = slot.status;
-    const work = before?.term === term ? before : { ...NEW_WORK, term };
-    const step = planMembers({
+    const progress = previous?.term === term ? previous : { ...INITIAL_PROGRESS, term };
+    const step = planMembershipStep({
       self: slot.descriptor.memberId,
       configuration,
       desired,
       lastIndex,
       transferring: transferringTo !== 0,
-      mayHandOver: work.handOvers < HAND_OVERS_MAX,
+      mayTransfer: progress.transferAttempts < TRANSFER_ATTEMPTS_MAX,
       peers: slot.raft.peers,
-      nowMs: this.parts.env.monotonicMs(),
-      aliveMs: this.parts.aliveMs,
+      nowMs: this.deps.env.monotonicMs(),
+      aliveMs: this.deps.aliveMs,
     });
     if (step.kind !== 'done') {
       // The members of an idle group send no replies, and would count as down.
-      slot.wakeGroup();
-      this.work.set(groupId, this.take(step, slot, work));
-    } else if (before !== undefined) {
-      this.finished(slot);
+      slot.unquiesce();
+      this.progress.set(groupId, this.executeStep(step, slot, progress));
+    } else if (previous !== undefined) {
+      this.onFinished(slot);
     }
   }
 
   /** Takes the step, and returns the record for the next round. */
-  private take(step: Exclude<MembershipStep, { kind: 'done' }>, slot: NodeSlot, work: Work): Work {
+  private executeStep(
+    step: Exclude<MembershipStep, { kind: 'done' }>,
+    slot: NodeSlot,
+    progress: ChangeProgress,
+  ): ChangeProgress {
     switch (step.kind) {
       case 'wait':
-        if (step.why !== work.why) this.say(slot, step);
-        return { ...work, why: step.why };
+        if (step.reason !== progress.reason) this.logWaitReason(slot, step);
+        return { ...progress, reason: step.reason };
       case 'handOver':
-        slot.transferTo(nodeOf(step.to));
-        return { ...work, handOvers: work.handOvers + 1 };
+        slot.transferLeadershipTo(nodeIdOf(step.to));
+        return { ...progress, transferAttempts: progress.transferAttempts + 1 };
       case 'change':
         slot.proposeConfiguration(step.change);
-        return work;
+        return progress;
     }
   }
 
-  private say(slot: NodeSlot, step: MembershipStep & { kind: 'wait' }): void {
+  private logWaitReason(slot: NodeSlot, step: MembershipStep & { kind: 'wait' }): void {
     const { groupId, tableId, slot: slotNumber } = slot.descriptor;
-    const { log } = this.parts.env;
-    const fields = { groupId, tableId, slot: slotNumber, why: step.why };
+    const { log } = this.deps.env;
+    const fields = { groupId, tableId, slot: slotNumber, why: step.reason };
     if (step.isUnsafe) log.warn('a change of members waits, as it could cost the majority', fields);
     else log.debug('a change of members waits', fields);
   }
 
-  private finished(slot: NodeSlot): void {
+  private onFinished(slot: NodeSlot): void {
     const { groupId, tableId, slot: slotNumber } = slot.descriptor;
-    this.parts.env.log.info('members are as desired', { groupId, tableId, slot: slotNumber });
-    this.parts.settled();
+    this.deps.env.log.info('members are as desired', { groupId, tableId, slot: slotNumber });
+    this.deps.onSettled();
   }
 }

@@ -13,120 +13,121 @@ import { membersOf } from '../../raft/membership.js';
 import type { MemberId } from '../../raft/message.js';
 import type { NodeId } from '../../rpc/transport/transport.js';
 import type { Timer } from '../../runtime/env.js';
-import type { LogNeed } from '../../slot/log-compaction.js';
-import { nodeOf } from '../../slot/model/replica-descriptor.js';
+import type { RetentionNeed } from '../../slot/log-compaction.js';
+import { nodeIdOf } from '../../slot/model/replica-descriptor.js';
 import type { Slot } from '../../slot/slot.js';
 import { encodeSnapshotMessage, type SnapshotAck } from '../../slot/snapshot/codec.js';
 import { openSnapshotView, SnapshotSender } from '../../slot/snapshot/sender.js';
 import { Throttle } from '../../slot/snapshot/throttle.js';
-import { isDamage } from '../../storage/corruption.js';
+import { isCorruption } from '../../storage/corruption.js';
 import { invariant } from '../../util/assert.js';
-import type { SnapshotFigures, SnapshotsParts } from './snapshot-deps.js';
+import type { SnapshotStats, SnapshotsDeps } from './snapshot-deps.js';
 
-interface Wanted<R> {
+interface SnapshotRequest<R> {
   readonly slot: Slot<R>;
   readonly member: MemberId;
 }
 
-interface Outgoing<R> extends Wanted<R> {
+interface Outgoing<R> extends SnapshotRequest<R> {
   readonly sender: SnapshotSender;
-  readonly over: Promise<void>;
+  readonly finished: Promise<void>;
 }
 
-interface Kept<R> {
+interface RetainedLog<R> {
   readonly slot: Slot<R>;
   readonly after: number;
 }
 
 export class OutgoingSnapshots<R> {
   /** All snapshots not yet reported to their slots: waiting, under way, or failed. At most one for each member. */
-  private readonly unreported = new Map<string, Wanted<R>>();
-  private waiting: Wanted<R>[] = [];
+  private readonly unreported = new Map<string, SnapshotRequest<R>>();
+  private waiting: SnapshotRequest<R>[] = [];
   /** Nodes that answered `busy`; forgotten after `retryMs`, or when a transfer from here to that node ends. */
-  private readonly busy = new Set<NodeId>();
-  private readonly underWay = new Map<string, Outgoing<R>>();
+  private readonly busyNodes = new Set<NodeId>();
+  private readonly inProgress = new Map<string, Outgoing<R>>();
   /** Snapshots delivered within the last `silenceMs`, whose following log is still kept. */
-  private readonly kept = new Set<Kept<R>>();
+  private readonly retained = new Set<RetainedLog<R>>();
   private readonly timers = new Set<Timer>();
   private readonly throttle: Throttle;
   /** A random id of this process, which keeps transfer ids unique across restarts. */
-  private readonly boot: string;
-  private transfers = 0;
+  private readonly processId: string;
+  private transferCount = 0;
   private closed = false;
 
   constructor(
-    private readonly parts: SnapshotsParts<R>,
-    private readonly figures: SnapshotFigures,
+    private readonly deps: SnapshotsDeps<R>,
+    private readonly stats: SnapshotStats,
   ) {
-    const { env, settings } = parts;
+    const { env, settings } = deps;
     this.throttle = new Throttle(env, settings);
-    this.boot = `${env.random.u32().toString(36)}${env.random.u32().toString(36)}`;
+    this.processId = `${env.random.u32().toString(36)}${env.random.u32().toString(36)}`;
   }
 
   get active(): number {
     return this.unreported.size;
   }
 
-  wanted(slot: Slot<R>, member: MemberId): void {
+  request(slot: Slot<R>, member: MemberId): void {
     // The slot was merged away: a receiver would mistake its empty state for the source's data.
-    if (slot.state.own.mergeTarget?.hasAll) return;
-    const key = keyOf(slot, member);
+    if (slot.state.ownership.mergeTarget?.isComplete) return;
+    const key = requestKey(slot, member);
     // A repeated request, from a later term of this leader, is answered by the report that is still to come.
     if (this.closed || this.unreported.has(key)) return;
-    const wanted = { slot, member };
-    this.unreported.set(key, wanted);
-    this.waiting.push(wanted);
+    const request = { slot, member };
+    this.unreported.set(key, request);
+    this.waiting.push(request);
     this.startNext();
   }
 
-  needed(slot: Slot<R>): LogNeed {
+  needed(slot: Slot<R>): RetentionNeed {
     // Keep the log before a split: a member that replays it gets both halves. A later snapshot brings only one, and the other may have few copies.
-    let after = this.parts.isToBeSplit(slot.descriptor.groupId) ? 0 : Number.POSITIVE_INFINITY;
-    for (const { slot: own, sender } of this.underWay.values()) {
-      if (own === slot && sender.index !== undefined) after = Math.min(after, sender.index);
+    let after = this.deps.hasPendingSplit(slot.descriptor.groupId) ? 0 : Number.POSITIVE_INFINITY;
+    for (const { slot: transferSlot, sender } of this.inProgress.values()) {
+      if (transferSlot === slot && sender.index !== undefined) after = Math.min(after, sender.index);
     }
-    for (const kept of this.kept) if (kept.slot === slot) after = Math.min(after, kept.after);
-    return { after, bytesMax: this.parts.settings.logBytesMax };
+    for (const retained of this.retained) if (retained.slot === slot) after = Math.min(after, retained.after);
+    return { after, bytesMax: this.deps.settings.logBytesMax };
   }
 
-  answered(ack: SnapshotAck): void {
-    this.underWay.get(ack.transferId)?.sender.answered(ack);
+  onAck(ack: SnapshotAck): void {
+    this.inProgress.get(ack.transferId)?.sender.onAck(ack);
   }
 
   peerDown(nodeId: NodeId): void {
-    for (const { member, sender } of this.underWay.values()) {
-      if (nodeOf(member) === nodeId) sender.cancel('connection lost');
+    for (const { member, sender } of this.inProgress.values()) {
+      if (nodeIdOf(member) === nodeId) sender.cancel('connection lost');
     }
   }
 
   slotChanged(slot: Slot<R>): void {
-    for (const { slot: own, sender } of this.underWay.values()) if (own === slot) sender.poke();
+    for (const { slot: transferSlot, sender } of this.inProgress.values())
+      if (transferSlot === slot) sender.recheck();
   }
 
   async close(): Promise<void> {
     this.closed = true;
     this.waiting = [];
     for (const timer of this.timers) timer.cancel();
-    const ending = [...this.underWay.values()];
-    for (const { sender } of ending) sender.cancel('the node stops');
-    await Promise.all(ending.map(({ over }) => over));
+    const activeTransfers = [...this.inProgress.values()];
+    for (const { sender } of activeTransfers) sender.cancel('the node stops');
+    await Promise.all(activeTransfers.map(({ finished }) => finished));
   }
 
   private startNext(): void {
-    while (this.underWay.size < this.parts.settings.outgoingMax) {
-      const at = this.waiting.findIndex(({ member }) => !this.busy.has(nodeOf(member)));
+    while (this.inProgress.size < this.deps.settings.outgoingMax) {
+      const at = this.waiting.findIndex(({ member }) => !this.busyNodes.has(nodeIdOf(member)));
       if (at < 0) return;
       const next = this.waiting.splice(at, 1)[0]!;
-      if (this.parts.isReachable(nodeOf(next.member)) && next.slot.isLeader) this.start(next);
-      else this.failed(next, 'not reachable, or not the leader any more');
+      if (this.deps.isReachable(nodeIdOf(next.member)) && next.slot.isLeader) this.start(next);
+      else this.onFailed(next, 'not reachable, or not the leader any more');
     }
   }
 
-  private start({ slot, member }: Wanted<R>): void {
-    const { env, engine, checkpointer, settings, send, slotOf } = this.parts;
+  private start({ slot, member }: SnapshotRequest<R>): void {
+    const { env, engine, checkpointer, settings, send, getSlot } = this.deps;
     const { groupId, memberId } = slot.descriptor;
     const { term } = slot.status;
-    const transferId = `${this.boot}.${++this.transfers}`;
+    const transferId = `${this.processId}.${++this.transferCount}`;
     const sender = new SnapshotSender({
       env,
       settings,
@@ -137,84 +138,93 @@ export class OutgoingSnapshots<R> {
       to: member,
       term,
       openView: () => openSnapshotView(engine, checkpointer, slot),
-      send: (message) => send(nodeOf(member), 'snapshot', encodeSnapshotMessage(message)),
-      makesSense: () =>
-        slotOf(groupId) === slot &&
+      send: (message) => send(nodeIdOf(member), 'snapshot', encodeSnapshotMessage(message)),
+      isStillNeeded: () =>
+        getSlot(groupId) === slot &&
         slot.isLeader &&
         slot.status.term === term &&
         membersOf(slot.status.configuration).includes(member),
     });
-    env.log.info('snapshot begins', { groupId, slot: slot.descriptor.slot, to: nodeOf(member), transferId });
-    const over = this.follow(transferId, { slot, member }, sender);
-    this.underWay.set(transferId, { slot, member, sender, over });
+    env.log.info('snapshot begins', {
+      groupId,
+      slot: slot.descriptor.slot,
+      to: nodeIdOf(member),
+      transferId,
+    });
+    const finished = this.runTransfer(transferId, { slot, member }, sender);
+    this.inProgress.set(transferId, { slot, member, sender, finished });
   }
 
-  private async follow(transferId: string, wanted: Wanted<R>, sender: SnapshotSender): Promise<void> {
+  private async runTransfer(
+    transferId: string,
+    request: SnapshotRequest<R>,
+    sender: SnapshotSender,
+  ): Promise<void> {
     try {
       const installed = await sender.run();
-      this.underWay.delete(transferId);
+      this.inProgress.delete(transferId);
       // The receiver has room again. Without this, senders that each had one transfer accepted and one refused would all wait.
-      if (!sender.busy) this.busy.delete(nodeOf(wanted.member));
-      this.figures.sentBytes += sender.bytes;
-      if (installed) this.delivered(wanted, sender.index!);
-      else if (sender.busy) this.waitFor(wanted);
-      else this.failed(wanted, sender.why);
-    } catch (why) {
-      this.underWay.delete(transferId);
+      if (!sender.busy) this.busyNodes.delete(nodeIdOf(request.member));
+      this.stats.sentBytes += sender.bytes;
+      if (installed) this.onDelivered(request, sender.index!);
+      else if (sender.busy) this.retryWhenNotBusy(request);
+      else this.onFailed(request, sender.reason);
+    } catch (error) {
+      this.inProgress.delete(transferId);
       // The engine could not be read: damage shuts this replica, any other error stops the process.
-      if (!isDamage(why)) return this.parts.fatal(why);
-      this.parts.damaged(wanted.slot, why.message);
-      this.failed(wanted, why.message);
+      if (!isCorruption(error)) return this.deps.fatal(error);
+      this.deps.onCorrupt(request.slot, error.message);
+      this.onFailed(request, error.message);
     }
     if (!this.closed) this.startNext();
   }
 
-  private waitFor(wanted: Wanted<R>): void {
-    const nodeId = nodeOf(wanted.member);
-    this.waiting.push(wanted);
-    this.busy.add(nodeId);
-    this.later(this.parts.settings.retryMs, () => {
-      this.busy.delete(nodeId);
+  private retryWhenNotBusy(request: SnapshotRequest<R>): void {
+    const nodeId = nodeIdOf(request.member);
+    this.waiting.push(request);
+    this.busyNodes.add(nodeId);
+    this.schedule(this.deps.settings.retryMs, () => {
+      this.busyNodes.delete(nodeId);
       this.startNext();
     });
   }
 
-  private delivered(wanted: Wanted<R>, index: number): void {
-    const { env, settings } = this.parts;
-    const { groupId, slot } = wanted.slot.descriptor;
-    env.log.info('snapshot installed', { groupId, slot, to: nodeOf(wanted.member), index });
-    this.figures.sent++;
-    const kept = { slot: wanted.slot, after: index };
-    this.kept.add(kept);
-    this.later(settings.silenceMs, () => this.kept.delete(kept));
-    this.report(wanted, true);
+  private onDelivered(request: SnapshotRequest<R>, index: number): void {
+    const { env, settings } = this.deps;
+    const { groupId, slot } = request.slot.descriptor;
+    env.log.info('snapshot installed', { groupId, slot, to: nodeIdOf(request.member), index });
+    this.stats.sent++;
+    const retained = { slot: request.slot, after: index };
+    this.retained.add(retained);
+    this.schedule(settings.silenceMs, () => this.retained.delete(retained));
+    this.report(request, true);
   }
 
-  private failed(wanted: Wanted<R>, why: string): void {
-    const { env, settings } = this.parts;
-    const { groupId, slot } = wanted.slot.descriptor;
-    env.log.warn('snapshot failed', { groupId, slot, to: nodeOf(wanted.member), why });
-    this.figures.failed++;
-    this.later(settings.retryMs, () => this.report(wanted, false));
+  private onFailed(request: SnapshotRequest<R>, reason: string): void {
+    const { env, settings } = this.deps;
+    const { groupId, slot } = request.slot.descriptor;
+    env.log.warn('snapshot failed', { groupId, slot, to: nodeIdOf(request.member), why: reason });
+    this.stats.failed++;
+    this.schedule(settings.retryMs, () => this.report(request, false));
   }
 
-  private later(delayMs: number, run: () => void): void {
+  private schedule(delayMs: number, run: () => void): void {
     if (this.closed) return;
-    const timer = this.parts.env.after(delayMs, () => {
+    const timer = this.deps.env.after(delayMs, () => {
       this.timers.delete(timer);
       run();
     });
     this.timers.add(timer);
   }
 
-  private report(wanted: Wanted<R>, ok: boolean): void {
-    const key = keyOf(wanted.slot, wanted.member);
+  private report(request: SnapshotRequest<R>, ok: boolean): void {
+    const key = requestKey(request.slot, request.member);
     invariant(this.unreported.has(key), "a snapshot's result is reported twice", { key });
     this.unreported.delete(key);
-    if (!this.closed) wanted.slot.snapshotReported(wanted.member, ok);
+    if (!this.closed) request.slot.reportSnapshot(request.member, ok);
   }
 }
 
-function keyOf(slot: { readonly replicaId: number }, member: MemberId): string {
+function requestKey(slot: { readonly replicaId: number }, member: MemberId): string {
   return `${slot.replicaId}/${member}`;
 }

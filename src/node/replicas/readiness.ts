@@ -12,17 +12,17 @@
 import { userTables } from '../../cluster/manager-table.js';
 import type { PlacementClient } from '../../cluster/topology.js';
 import type { NodeSettings } from '../config/settings.js';
-import type { Leaders } from '../routing/leader-cache.js';
-import { isHeld } from '../topology/members.js';
-import type { GroupPlace, TopologyView } from '../topology/topology-view.js';
+import type { LeaderCache } from '../routing/leader-cache.js';
+import { hasDesiredReplica } from '../topology/members.js';
+import type { GroupLocation, TopologyView } from '../topology/topology-view.js';
 import type { Replicas } from './replicas.js';
 
-export interface ReadinessHost {
+export interface ReadinessDeps {
   readonly stopping: boolean;
   readonly nodeId: number;
   readonly replicas: Pick<Replicas, 'get'>;
-  readonly leaders: Pick<Leaders, 'of' | 'whenKnown' | 'stopWaiting'>;
-  readonly placement: Pick<PlacementClient, 'trouble'> | undefined;
+  readonly leaders: Pick<LeaderCache, 'get' | 'whenKnown' | 'stopWaiting'>;
+  readonly placement: Pick<PlacementClient, 'sessionError'> | undefined;
   readonly settings: { readonly router: Pick<NodeSettings['router'], 'noLeaderTimeoutMs'> };
   /** Unreachable peers that still lead slots, according to other nodes. */
   readonly health?: { readonly partitionedLeaderNodeIds: readonly number[] };
@@ -34,20 +34,20 @@ export interface ReadinessHost {
 }
 
 /** A slot without a leader for this long after a start is assumed to have lost its majority. */
-const FIRST_ELECTIONS_MS = 10_000;
+const STARTUP_ELECTION_TIMEOUT_MS = 10_000;
 
 export class Readiness {
   private hasBeenReady = false;
   /** When the node first knew a leader of any slot after its start. */
-  private partlyLedSinceMs: number | undefined;
+  private firstLeaderAtMs: number | undefined;
   private leaderlessSinceMs: number | undefined;
   /** The group whose leader is asked for: a node without replicas learns of no leader unless it asks. */
-  private asked: number | undefined;
-  private readonly heard = (): void => {};
+  private queriedGroupId: number | undefined;
+  private readonly onLeaderKnown = (): void => {};
   /** What the whole cluster waits for, as the placement manager reports it; empty: nothing. */
   private notice = '';
 
-  constructor(private readonly host: ReadinessHost) {}
+  constructor(private readonly deps: ReadinessDeps) {}
 
   setNotice(notice: string): void {
     this.notice = notice;
@@ -55,115 +55,120 @@ export class Readiness {
 
   /** Records that the node has been ready, and when it lost its last leader. Called whenever a slot changes, not only for /readyz. */
   update(): void {
-    const view = this.host.topology();
+    const view = this.deps.topology();
     // `reasons` is avoided here: during a start it would describe all waiting slots again each time that one gets a leader.
-    for (const _ of this.held(view)) return void (this.beforeSlots(view) ?? this.isServed(view));
+    for (const _ of this.localGroups(view))
+      return void (this.startupBlocker(view) ?? this.hasEnoughLeaders(view));
   }
 
   /** Why the node should get no new clients; empty: it should. */
   reasons(): readonly string[] {
-    const view = this.host.topology();
-    const why = this.beforeSlots(view);
-    if (why !== undefined) return [why];
-    const trouble = this.trouble();
-    if (!this.isServed(view)) return [`${this.waitsFor(view, this.leaderless(view))}${trouble}`];
-    return (this.host.health?.partitionedLeaderNodeIds ?? []).map(
+    const view = this.deps.topology();
+    const reason = this.startupBlocker(view);
+    if (reason !== undefined) return [reason];
+    const suffix = this.placementErrorSuffix();
+    if (!this.hasEnoughLeaders(view))
+      return [`${this.describeLeaderless(view, this.findLeaderless(view))}${suffix}`];
+    return (this.deps.health?.partitionedLeaderNodeIds ?? []).map(
       (nodeId) => `${describeNode(view, nodeId)} leads slots, and this node cannot reach it`,
     );
   }
 
-  private trouble(): string {
-    const { placement } = this.host;
-    return placement?.trouble ? `: ${placement.trouble}` : '';
+  private placementErrorSuffix(): string {
+    const { placement } = this.deps;
+    return placement?.sessionError ? `: ${placement.sessionError}` : '';
   }
 
   /** What the node waits for before its slots matter; undefined: nothing. */
-  private beforeSlots(view: TopologyView): string | undefined {
-    const { stopping, nodeId } = this.host;
+  private startupBlocker(view: TopologyView): string | undefined {
+    const { stopping, nodeId } = this.deps;
     if (stopping) return 'the node is stopping';
-    if (nodeId === 0) return `not registered with a placement manager yet${this.trouble()}`;
-    if (view.isUnknown) return `no topology yet${this.trouble()}`;
+    if (nodeId === 0) return `not registered with a placement manager yet${this.placementErrorSuffix()}`;
+    if (view.isUnknown) return `no topology yet${this.placementErrorSuffix()}`;
     if (userTables(view.topology.tables).length === 0)
       return `there is no table yet${this.notice && `: ${this.notice}`}`;
     return undefined;
   }
 
-  private isServed(view: TopologyView): boolean {
-    const nowMs = this.host.monotonicMs();
-    if (!this.knowsLeader(view)) {
+  private hasEnoughLeaders(view: TopologyView): boolean {
+    const nowMs = this.deps.monotonicMs();
+    if (!this.knowsAnyLeader(view)) {
       this.leaderlessSinceMs ??= nowMs;
-      const isElection = nowMs - this.leaderlessSinceMs < this.host.settings.router.noLeaderTimeoutMs;
+      const isElection = nowMs - this.leaderlessSinceMs < this.deps.settings.router.noLeaderTimeoutMs;
       return this.hasBeenReady && isElection;
     }
     this.leaderlessSinceMs = undefined;
     if (this.hasBeenReady) return true;
-    this.partlyLedSinceMs ??= nowMs;
-    this.hasBeenReady = this.isWhollyLed(view) || nowMs - this.partlyLedSinceMs >= FIRST_ELECTIONS_MS;
+    this.firstLeaderAtMs ??= nowMs;
+    this.hasBeenReady =
+      this.allLocalGroupsHaveLeaders(view) || nowMs - this.firstLeaderAtMs >= STARTUP_ELECTION_TIMEOUT_MS;
     return this.hasBeenReady;
   }
 
   /** Whether any group has a known leader. Stops at the first, as it is called whenever a slot changes. */
-  private knowsLeader(view: TopologyView): boolean {
-    let holdsAny = false;
-    for (const { group } of this.held(view)) {
-      if (this.isLed(group.groupId)) return true;
-      holdsAny = true;
+  private knowsAnyLeader(view: TopologyView): boolean {
+    let hasLocalGroup = false;
+    for (const { group } of this.localGroups(view)) {
+      if (this.hasReachableLeader(group.groupId)) return true;
+      hasLocalGroup = true;
     }
-    return !holdsAny && this.knowsLeaderElsewhere(view);
+    return !hasLocalGroup && this.knowsAnyRemoteLeader(view);
   }
 
-  private knowsLeaderElsewhere(view: TopologyView): boolean {
+  private knowsAnyRemoteLeader(view: TopologyView): boolean {
     const groupIds = [...view.groups()].map(({ group }) => group.groupId);
-    const isKnown = groupIds.some((groupId) => this.isLed(groupId));
-    const { leaders } = this.host;
-    if (this.asked !== undefined) leaders.stopWaiting(this.asked, this.heard);
+    const isKnown = groupIds.some((groupId) => this.hasReachableLeader(groupId));
+    const { leaders } = this.deps;
+    if (this.queriedGroupId !== undefined) leaders.stopWaiting(this.queriedGroupId, this.onLeaderKnown);
     // Ask about another group each time: the last one may have no leader.
-    this.asked = isKnown ? undefined : groupIds[(groupIds.indexOf(this.asked ?? -1) + 1) % groupIds.length];
-    if (this.asked !== undefined) leaders.whenKnown(this.asked, this.heard);
+    this.queriedGroupId = isKnown
+      ? undefined
+      : groupIds[(groupIds.indexOf(this.queriedGroupId ?? -1) + 1) % groupIds.length];
+    if (this.queriedGroupId !== undefined) leaders.whenKnown(this.queriedGroupId, this.onLeaderKnown);
     return isKnown;
   }
 
-  private *held(view: TopologyView): Iterable<GroupPlace> {
-    const { nodeId, replicas } = this.host;
-    for (const place of view.placesOn(nodeId))
-      if (isHeld(place.group, nodeId, replicas.get(place.group.groupId))) yield place;
+  private *localGroups(view: TopologyView): Iterable<GroupLocation> {
+    const { nodeId, replicas } = this.deps;
+    for (const location of view.groupsOnNode(nodeId))
+      if (hasDesiredReplica(location.group, nodeId, replicas.get(location.group.groupId))) yield location;
   }
 
-  private isLed(groupId: number): boolean {
+  private hasReachableLeader(groupId: number): boolean {
     // The cache still names a leader that has stepped down, until another one is elected. The local replica knows better.
-    if (this.host.replicas.get(groupId)?.leaderNodeId === 0) return false;
-    const leader = this.host.leaders.of(groupId)?.nodeId;
-    return leader !== undefined && (leader === this.host.nodeId || this.host.isReachable(leader));
+    if (this.deps.replicas.get(groupId)?.leaderNodeId === 0) return false;
+    const leader = this.deps.leaders.get(groupId)?.nodeId;
+    return leader !== undefined && (leader === this.deps.nodeId || this.deps.isReachable(leader));
   }
 
   /** Whether all slots held here have a known leader. */
-  private isWhollyLed(view: TopologyView): boolean {
-    for (const { group } of this.held(view)) if (!this.isLed(group.groupId)) return false;
+  private allLocalGroupsHaveLeaders(view: TopologyView): boolean {
+    for (const { group } of this.localGroups(view)) if (!this.hasReachableLeader(group.groupId)) return false;
     return true;
   }
 
-  private leaderless(view: TopologyView): readonly GroupPlace[] {
-    return [...this.held(view)].filter(({ group }) => !this.isLed(group.groupId));
+  private findLeaderless(view: TopologyView): readonly GroupLocation[] {
+    return [...this.localGroups(view)].filter(({ group }) => !this.hasReachableLeader(group.groupId));
   }
 
   /** What the slots without a leader wait for. Nodes that can't be reached are named. */
-  private waitsFor(view: TopologyView, leaderless: readonly GroupPlace[]): string {
-    const { host } = this;
-    const members = new Set(leaderless.flatMap(({ group }) => host.members(group.groupId)));
-    const away = [...members]
-      .filter((nodeId) => nodeId !== host.nodeId && !host.isReachable(nodeId))
+  private describeLeaderless(view: TopologyView, leaderless: readonly GroupLocation[]): string {
+    const { deps } = this;
+    const members = new Set(leaderless.flatMap(({ group }) => deps.members(group.groupId)));
+    const unreachable = [...members]
+      .filter((nodeId) => nodeId !== deps.nodeId && !deps.isReachable(nodeId))
       .sort((a, b) => a - b);
-    const named = away.map((nodeId) => describeNode(view, nodeId));
-    const why = named.length === 0 ? '' : `; not reached: ${named.join(', ')}`;
+    const names = unreachable.map((nodeId) => describeNode(view, nodeId));
+    const reason = names.length === 0 ? '' : `; not reached: ${names.join(', ')}`;
     const slots = leaderless.length === 0 ? 'no slot has a' : `${leaderless.length} slots have no`;
-    return `${slots} leader that this node knows${why}`;
+    return `${slots} leader that this node knows${reason}`;
   }
 
   /** What this node's slots wait for, also while others are served; empty: nothing. */
-  waiting(): string {
-    const view = this.host.topology();
-    const leaderless = this.leaderless(view);
-    return this.reasons()[0] ?? (leaderless.length > 0 ? this.waitsFor(view, leaderless) : '');
+  waitReason(): string {
+    const view = this.deps.topology();
+    const leaderless = this.findLeaderless(view);
+    return this.reasons()[0] ?? (leaderless.length > 0 ? this.describeLeaderless(view, leaderless) : '');
   }
 }
 

@@ -26,8 +26,8 @@
 import type { MemberId } from '../../raft/message.js';
 import type { Env } from '../../runtime/env.js';
 import type { NodeSlot } from '../node-slot.js';
-import type { RemovalAnswer } from '../routing/forwarder.js';
-import { everyMember } from '../topology/members.js';
+import type { RemovalProof } from '../routing/forwarder.js';
+import { allMembers } from '../topology/members.js';
 
 /** This leader's configuration entry that changes nothing. Once it is applied, the configuration before it counts as confirmed. */
 interface Confirmation {
@@ -42,21 +42,21 @@ export class RemovalProofs {
 
   constructor(private readonly env: Env) {}
 
-  of(slot: NodeSlot, memberId: MemberId, memberTerm: number): RemovalAnswer {
+  check(slot: NodeSlot, memberId: MemberId, memberTerm: number): RemovalProof {
     if (!slot.isLeader) return { verdict: 'unknown', term: 0 };
     const { term, configuration } = slot.status;
-    if (everyMember(configuration).includes(memberId)) return { verdict: 'member', term };
-    const isPlain = slot.appliedTo.term === term && configuration.votersOutgoing.length === 0;
-    if (isPlain && this.isConfirmed(slot)) {
-      if (memberTerm > term) this.heardOfTerm(slot, memberId, memberTerm);
+    if (allMembers(configuration).includes(memberId)) return { verdict: 'member', term };
+    const isStable = slot.appliedPosition.term === term && configuration.votersOutgoing.length === 0;
+    if (isStable && this.isConfirmed(slot)) {
+      if (memberTerm > term) this.adoptHigherTerm(slot, memberId, memberTerm);
       return { verdict: 'removed', term };
     }
-    if (isPlain) this.confirm(slot);
+    if (isStable) this.proposeConfirmation(slot);
     return { verdict: 'unknown', term };
   }
 
   /** Makes the leader step down to the member's higher term, and campaign again. */
-  private heardOfTerm(slot: NodeSlot, from: MemberId, term: number): void {
+  private adoptHigherTerm(slot: NodeSlot, from: MemberId, term: number): void {
     slot.receive({ kind: 'voteReply', granted: false, from, to: slot.descriptor.memberId, term });
     slot.raft.campaign(this.env.monotonicMs());
   }
@@ -69,7 +69,7 @@ export class RemovalProofs {
   }
 
   /** Proposes a confirmation. Raft accepts it only if no other change is unapplied, so it confirms the configuration applied now. */
-  private confirm(slot: NodeSlot): void {
+  private proposeConfirmation(slot: NodeSlot): void {
     const result = slot.proposeConfiguration(CONFIRM);
     if (result.kind === 'accepted') this.confirmations.set(slot, { term: result.term, index: result.index });
   }

@@ -12,38 +12,38 @@ import type { Env, Timer } from '../../runtime/env.js';
 import type { ReplicaDescriptor } from '../../slot/model/replica-descriptor.js';
 import type { NodeSlot } from '../node-slot.js';
 import type { Forwarder } from '../routing/forwarder.js';
-import type { Leaders } from '../routing/leader-cache.js';
-import type { DamagedReplica } from './corrupt-replicas.js';
+import type { LeaderCache } from '../routing/leader-cache.js';
+import type { CorruptReplica } from './corrupt-replicas.js';
 import type { Replicas } from './replicas.js';
 
-export interface RemovalsParts {
+export interface ReplicaGcDeps {
   readonly env: Env;
   readonly node: { readonly nodeId: number; members(groupId: number): readonly number[] };
-  readonly replicas: Pick<Replicas, 'all' | 'destroy' | 'damaged' | 'destroyDamaged'>;
+  readonly replicas: Pick<Replicas, 'all' | 'destroy' | 'corrupt' | 'destroyCorrupt'>;
   /** A group's desired members; undefined if they never differed from the initial voters, or the group is not known. */
   readonly desired: (groupId: number) => readonly MemberId[] | undefined;
-  readonly leaders: Pick<Leaders, 'of'>;
-  readonly forwarder: Pick<Forwarder, 'askRemovalProof'>;
+  readonly leaders: Pick<LeaderCache, 'get'>;
+  readonly forwarder: Pick<Forwarder, 'requestRemovalProof'>;
 }
 
-const ASK_MS = 700;
-const ASK_JITTER_MS = 600;
+const QUERY_INTERVAL_MS = 700;
+const QUERY_JITTER_MS = 600;
 /** Replicas asked about in one round; the rest follow in later rounds. */
-const QUESTIONS_MAX = 256;
+const QUERIES_PER_ROUND_MAX = 256;
 
-export class Removals {
+export class ReplicaGc {
   private timer: Timer | undefined;
   private round = 0;
   /** The node that last answered as leader, by group. A proof may take two questions, and a removed replica hears from no leader. */
   private readonly leaderNodeIds = new Map<number, number>();
 
-  constructor(private readonly parts: RemovalsParts) {}
+  constructor(private readonly deps: ReplicaGcDeps) {}
 
   start(): void {
-    const { env } = this.parts;
-    this.timer = env.after(ASK_MS + env.random.float() * ASK_JITTER_MS, () => {
+    const { env } = this.deps;
+    this.timer = env.after(QUERY_INTERVAL_MS + env.random.float() * QUERY_JITTER_MS, () => {
       this.start();
-      this.askAll();
+      this.runRound();
     });
   }
 
@@ -51,55 +51,55 @@ export class Removals {
     this.timer?.cancel();
   }
 
-  private askAll(): void {
+  private runRound(): void {
     this.round++;
-    const { replicas } = this.parts;
+    const { replicas } = this.deps;
     const slots = [...replicas.all].filter((slot) => !slot.isLeader && this.isUndesired(slot.descriptor));
-    const damaged = [...replicas.damaged.all].filter(({ descriptor }) => this.isUndesired(descriptor));
-    const questions = [
-      ...slots.map((slot) => () => this.askAbout(slot)),
-      ...damaged.map((replica) => () => this.askAboutDamaged(replica)),
+    const corrupt = [...replicas.corrupt.all].filter(({ descriptor }) => this.isUndesired(descriptor));
+    const queries = [
+      ...slots.map((slot) => () => this.requestProof(slot)),
+      ...corrupt.map((replica) => () => this.requestProofForCorrupt(replica)),
     ];
-    const from = (this.round * QUESTIONS_MAX) % Math.max(QUESTIONS_MAX, questions.length);
-    for (const ask of questions.slice(from, from + QUESTIONS_MAX)) ask();
+    const from = (this.round * QUERIES_PER_ROUND_MAX) % Math.max(QUERIES_PER_ROUND_MAX, queries.length);
+    for (const query of queries.slice(from, from + QUERIES_PER_ROUND_MAX)) query();
   }
 
   private isUndesired({ groupId, memberId }: ReplicaDescriptor): boolean {
-    return this.parts.desired(groupId)?.includes(memberId) === false;
+    return this.deps.desired(groupId)?.includes(memberId) === false;
   }
 
-  private askAbout(slot: NodeSlot): void {
-    const nodeId = this.whomToAsk(slot.descriptor.groupId, slot.leaderNodeId);
+  private requestProof(slot: NodeSlot): void {
+    const nodeId = this.chooseNodeToQuery(slot.descriptor.groupId, slot.leaderNodeId);
     if (nodeId === undefined) return;
-    const { forwarder, replicas } = this.parts;
+    const { forwarder, replicas } = this.deps;
     const { groupId, memberId } = slot.descriptor;
-    forwarder.askRemovalProof(nodeId, groupId, memberId, slot.status.term, ({ verdict, term }) => {
-      this.heard(groupId, nodeId, term > 0 && verdict !== 'removed');
+    forwarder.requestRemovalProof(nodeId, groupId, memberId, slot.status.term, ({ verdict, term }) => {
+      this.updateLeader(groupId, nodeId, term > 0 && verdict !== 'removed');
       if (verdict === 'removed') void replicas.destroy(slot, term);
     });
   }
 
-  private askAboutDamaged(replica: DamagedReplica): void {
+  private requestProofForCorrupt(replica: CorruptReplica): void {
     const { groupId, memberId } = replica.descriptor;
-    const nodeId = this.whomToAsk(groupId, 0);
+    const nodeId = this.chooseNodeToQuery(groupId, 0);
     if (nodeId === undefined) return;
-    const { forwarder, replicas } = this.parts;
-    forwarder.askRemovalProof(nodeId, groupId, memberId, 0, ({ verdict }) => {
-      if (verdict === 'removed') void replicas.destroyDamaged(replica);
+    const { forwarder, replicas } = this.deps;
+    forwarder.requestRemovalProof(nodeId, groupId, memberId, 0, ({ verdict }) => {
+      if (verdict === 'removed') void replicas.destroyCorrupt(replica);
     });
   }
 
-  private heard(groupId: number, nodeId: number, isLeader: boolean): void {
+  private updateLeader(groupId: number, nodeId: number, isLeader: boolean): void {
     if (isLeader) this.leaderNodeIds.set(groupId, nodeId);
     else if (this.leaderNodeIds.get(groupId) === nodeId) this.leaderNodeIds.delete(groupId);
   }
 
-  private whomToAsk(groupId: number, ownLeader: number): number | undefined {
-    const { node, leaders } = this.parts;
+  private chooseNodeToQuery(groupId: number, ownLeader: number): number | undefined {
+    const { node, leaders } = this.deps;
     const others = node.members(groupId).filter((nodeId) => nodeId !== node.nodeId);
-    const known = this.leaderNodeIds.get(groupId) ?? leaders.of(groupId)?.nodeId ?? ownLeader;
+    const knownLeader = this.leaderNodeIds.get(groupId) ?? leaders.get(groupId)?.nodeId ?? ownLeader;
     // Ask another member in every second round: the known leader may be gone for good.
-    const isLeadersTurn = this.round % 2 === 0 && known !== 0 && known !== node.nodeId;
-    return isLeadersTurn ? known : others[Math.floor(this.round / 2) % Math.max(1, others.length)];
+    const shouldQueryLeader = this.round % 2 === 0 && knownLeader !== 0 && knownLeader !== node.nodeId;
+    return shouldQueryLeader ? knownLeader : others[Math.floor(this.round / 2) % Math.max(1, others.length)];
   }
 }

@@ -9,61 +9,61 @@
  */
 import {
   encodeDescriptor,
-  memberOf,
-  nodeOf,
+  nodeIdOf,
   type ReplicaDescriptor,
+  toMemberId,
 } from '../../slot/model/replica-descriptor.js';
 import type { Binlog, BinlogRecord } from '../../storage/binlog/binlog.js';
 import type { NodeSlot } from '../node-slot.js';
-import { desiredOf } from '../topology/members.js';
-import type { GroupPlace, TopologyView } from '../topology/topology-view.js';
-import { loneGroups } from './corrupt-replicas.js';
+import { desiredMemberIds } from '../topology/members.js';
+import type { GroupLocation, TopologyView } from '../topology/topology-view.js';
+import { findSoleReplicas } from './corrupt-replicas.js';
 import type { RetiredMembers } from './retired-members.js';
 
 export class UnidentifiedReplicas {
   private readonly reasons = new Map<number, string>();
-  private suspicion: string | undefined;
+  private suspectedLossReason: string | undefined;
 
   constructor(
     private readonly binlog: Binlog,
-    private readonly past: RetiredMembers,
+    private readonly retired: RetiredMembers,
   ) {}
 
   get ids(): Iterable<number> {
     return this.reasons.keys();
   }
 
-  add(replicaId: number, why: string): void {
-    this.reasons.set(replicaId, why);
+  add(replicaId: number, reason: string): void {
+    this.reasons.set(replicaId, reason);
   }
 
   /** Notes that replicas may have been lost without any trace. */
-  suspect(why: string): void {
-    this.suspicion ??= why;
+  suspectLoss(reason: string): void {
+    this.suspectedLossReason ??= reason;
   }
 
   /** Writes tombstones for replicas that this node may have had, and returns the last replica id used. Rejects if no topology names the groups. */
   async writeTombstones(
     view: TopologyView,
     nodeId: number,
-    here: ReadonlyMap<number, NodeSlot>,
+    openReplicas: ReadonlyMap<number, NodeSlot>,
     lastReplicaId: number,
   ): Promise<number> {
-    const [why = this.suspicion] = this.reasons.values();
-    if (why === undefined) return lastReplicaId;
+    const [reason = this.suspectedLossReason] = this.reasons.values();
+    if (reason === undefined) return lastReplicaId;
     if (view.epoch === 0)
       throw new Error(
-        `binlog: the replicas of this node are unknown, and there is no topology that names them: ${why}`,
+        `binlog: the replicas of this node are unknown, and there is no topology that names them: ${reason}`,
       );
-    const presumed = [...this.presumed(view, nodeId, here)];
-    refuseLastCopies(presumed, view, nodeId, why);
+    const presumed = [...this.findPresumedReplicas(view, nodeId, openReplicas)];
+    requireNoSoleReplicas(presumed, view, nodeId, reason);
     let replicaId = lastReplicaId;
     const records: BinlogRecord[] = [];
     for (const descriptor of presumed) {
       replicaId++;
       records.push({ kind: 'birth', replicaId, descriptor: encodeDescriptor(descriptor) });
       records.push({ kind: 'tombstone', replicaId, tombstone: encodeDescriptor(descriptor) });
-      this.past.add(descriptor);
+      this.retired.add(descriptor);
     }
     if (records.length > 0) await this.binlog.append(records);
     const tombstone = Buffer.alloc(0);
@@ -72,39 +72,43 @@ export class UnidentifiedReplicas {
     return replicaId;
   }
 
-  private *presumed(
+  private *findPresumedReplicas(
     view: TopologyView,
     nodeId: number,
-    here: ReadonlyMap<number, NodeSlot>,
+    openReplicas: ReadonlyMap<number, NodeSlot>,
   ): Iterable<ReplicaDescriptor> {
-    for (const place of view.groups()) {
-      const { groupId } = place.group;
-      const desired = desiredOf(place.group).find((member) => nodeOf(member) === nodeId);
-      const isHere = here.get(groupId)?.descriptor.memberId === desired;
-      if (desired !== undefined && !isHere && !this.past.has(groupId, desired))
-        yield descriptorOf(place, desired);
-      else if (place.group.birthNodeIds.includes(nodeId) && !here.has(groupId) && !this.past.hasAny(groupId))
-        yield descriptorOf(place, memberOf(nodeId, 0));
+    for (const location of view.groups()) {
+      const { groupId } = location.group;
+      const desired = desiredMemberIds(location.group).find((member) => nodeIdOf(member) === nodeId);
+      const isOpen = openReplicas.get(groupId)?.descriptor.memberId === desired;
+      if (desired !== undefined && !isOpen && !this.retired.has(groupId, desired))
+        yield presumedDescriptor(location, desired);
+      else if (
+        location.group.birthNodeIds.includes(nodeId) &&
+        !openReplicas.has(groupId) &&
+        !this.retired.hasAny(groupId)
+      )
+        yield presumedDescriptor(location, toMemberId(nodeId, 0));
     }
   }
 }
 
 /** Throws if a presumed replica is its slot's only copy: its files may still be restored, and a tombstone would make that useless. */
-function refuseLastCopies(
+function requireNoSoleReplicas(
   presumed: readonly ReplicaDescriptor[],
   view: TopologyView,
   nodeId: number,
-  why: string,
+  reason: string,
 ): void {
-  const lone = new Set(loneGroups(view, nodeId).map(({ group }) => group.groupId));
-  const first = presumed.find(({ groupId }) => lone.has(groupId));
+  const soleGroupIds = new Set(findSoleReplicas(view, nodeId).map(({ group }) => group.groupId));
+  const first = presumed.find(({ groupId }) => soleGroupIds.has(groupId));
   if (first === undefined) return;
   throw new Error(
-    `the binlog is damaged (${why}), and slot ${first.slot} of table ${first.tableId} has its only copy here: ` +
+    `the binlog is damaged (${reason}), and slot ${first.slot} of table ${first.tableId} has its only copy here: ` +
       'bring the file back, or give the node an empty data-dir and drop the table',
   );
 }
 
-function descriptorOf({ table, slot, group }: GroupPlace, memberId: number): ReplicaDescriptor {
+function presumedDescriptor({ table, slot, group }: GroupLocation, memberId: number): ReplicaDescriptor {
   return { groupId: group.groupId, tableId: table.tableId, slot, memberId, voters: [] };
 }

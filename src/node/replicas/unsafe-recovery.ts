@@ -5,25 +5,25 @@
  * The order stays in the topology. It takes effect only once, because afterwards the survivor's configuration has no member that was given up.
  */
 import { type Env, every, type Timer } from '../../runtime/env.js';
-import { everyMember } from '../topology/members.js';
+import { allMembers } from '../topology/members.js';
 import type { TopologyView } from '../topology/topology-view.js';
 import type { Replicas } from './replicas.js';
 
-export interface SurvivorsParts {
+export interface UnsafeRecoveryDeps {
   readonly env: Env;
   readonly replicas: Pick<Replicas, 'get'>;
   topology(): TopologyView;
 }
 
-const CHECK_MS = 200;
+const CHECK_INTERVAL_MS = 200;
 
-export class Survivors {
+export class UnsafeRecovery {
   private timer: Timer | undefined;
 
-  constructor(private readonly parts: SurvivorsParts) {}
+  constructor(private readonly deps: UnsafeRecoveryDeps) {}
 
   start(): void {
-    this.timer = every(this.parts.env, CHECK_MS, () => this.recoverGroups());
+    this.timer = every(this.deps.env, CHECK_INTERVAL_MS, () => this.recoverGroups());
   }
 
   close(): void {
@@ -31,13 +31,13 @@ export class Survivors {
   }
 
   private recoverGroups(): void {
-    const topology = this.parts.topology();
+    const topology = this.deps.topology();
     for (const [groupId, survivor] of topology.survivors()) {
-      const slot = this.parts.replicas.get(groupId);
+      const slot = this.deps.replicas.get(groupId);
       if (slot?.descriptor.memberId !== survivor || slot.isLeader) continue;
-      const members = everyMember(slot.status.configuration);
-      if (!members.some((member) => topology.isGivenUp(groupId, member))) continue;
-      slot.raft.goOnAlone(this.parts.env.monotonicMs());
+      const members = allMembers(slot.status.configuration);
+      if (!members.some((member) => topology.isAbandoned(groupId, member))) continue;
+      slot.raft.forceSingleVoter(this.deps.env.monotonicMs());
       slot.wake();
     }
   }

@@ -8,56 +8,56 @@ import type { Env } from '../../runtime/env.js';
 import type { NodeSlot } from '../node-slot.js';
 
 /** Sleeping groups that are woken in one step; and the time between two steps. */
-const WAKES_PER_STEP = 64;
-const STEP_MS = 20;
+const WAKE_BATCH_SIZE = 64;
+const WAKE_INTERVAL_MS = 20;
 
-type Event = 'down' | 'up';
+type PeerEvent = 'down' | 'up';
 
 export class WakeQueue {
-  private readonly queue = new Map<NodeSlot, Map<number, Event>>();
-  private armed = false;
+  private readonly queue = new Map<NodeSlot, Map<number, PeerEvent>>();
+  private isScheduled = false;
 
   constructor(
     private readonly env: Env,
-    private readonly isHere: (slot: NodeSlot) => boolean,
+    private readonly isOpen: (slot: NodeSlot) => boolean,
   ) {}
 
-  tell(slots: Iterable<NodeSlot>, nodeId: number, event: Event): void {
+  notify(slots: Iterable<NodeSlot>, nodeId: number, event: PeerEvent): void {
     for (const slot of slots) {
       // In a large cluster most slots have no member on that node. The event doesn't wake them, so they need no queue.
-      if (!slot.status.asleep || !slot.hasMemberOn(nodeId)) tellOne(slot, nodeId, event);
+      if (!slot.status.quiesced || !slot.hasMemberOn(nodeId)) notifySlot(slot, nodeId, event);
       else this.enqueue(slot, nodeId, event);
     }
-    if (this.queue.size > 0) this.arm();
+    if (this.queue.size > 0) this.schedule();
   }
 
-  private enqueue(slot: NodeSlot, nodeId: number, event: Event): void {
-    const events = this.queue.get(slot) ?? new Map<number, Event>();
+  private enqueue(slot: NodeSlot, nodeId: number, event: PeerEvent): void {
+    const events = this.queue.get(slot) ?? new Map<number, PeerEvent>();
     this.queue.set(slot, events.set(nodeId, event));
   }
 
-  private arm(): void {
-    if (this.armed) return;
-    this.armed = true;
-    this.env.after(STEP_MS, () => {
-      this.armed = false;
-      this.step();
-      if (this.queue.size > 0) this.arm();
+  private schedule(): void {
+    if (this.isScheduled) return;
+    this.isScheduled = true;
+    this.env.after(WAKE_INTERVAL_MS, () => {
+      this.isScheduled = false;
+      this.wakeBatch();
+      if (this.queue.size > 0) this.schedule();
     });
   }
 
-  private step(): void {
-    let left = WAKES_PER_STEP;
+  private wakeBatch(): void {
+    let remaining = WAKE_BATCH_SIZE;
     for (const [slot, events] of this.queue) {
-      if (left-- === 0) return;
+      if (remaining-- === 0) return;
       this.queue.delete(slot);
-      if (!this.isHere(slot)) continue;
-      for (const [nodeId, event] of events) tellOne(slot, nodeId, event);
+      if (!this.isOpen(slot)) continue;
+      for (const [nodeId, event] of events) notifySlot(slot, nodeId, event);
     }
   }
 }
 
-function tellOne(slot: NodeSlot, nodeId: number, event: Event): void {
+function notifySlot(slot: NodeSlot, nodeId: number, event: PeerEvent): void {
   if (event === 'down') slot.peerDown(nodeId);
   else slot.peerUp(nodeId);
 }

@@ -4,13 +4,13 @@
  */
 
 import type { NodeId } from '../../rpc/transport/transport.js';
-import { type Env, isTurnSpent } from '../../runtime/env.js';
+import { type Env, isLoopBudgetSpent } from '../../runtime/env.js';
 import { invariant } from '../../util/assert.js';
 
 /** How CLIENT UNBLOCK ends a call: as if its time were over, or with an error. */
-export type UnblockedBy = 'timeout' | 'error';
+export type UnblockMode = 'timeout' | 'error';
 
-export interface Blocked {
+export interface BlockedCallHandle {
   /** The client's table. */
   readonly tableId: number;
   /** The group's leader reports that this part of the call may now succeed. */
@@ -18,18 +18,18 @@ export interface Blocked {
   /** Registers the call again in each group for which `isLost` says that the leader may have dropped it from its wait queue. */
   registerAgain(isLost: (groupId: number, leaderNodeId: NodeId) => boolean): void;
   /** Resolves to false if the call ended in another way first, for example with an element. */
-  unblock(by: UnblockedBy): Promise<boolean>;
+  unblock(mode: UnblockMode): Promise<boolean>;
   /** Closes the client's connection at shutdown, unless a request under way still brings an answer. */
-  drop(): void;
+  disconnect(): void;
 }
 
 export class BlockedCalls {
   /** The blocked call of each session, oldest first. */
-  private readonly calls = new Map<string, Blocked>();
+  private readonly calls = new Map<string, BlockedCallHandle>();
 
-  constructor(private readonly env: Pick<Env, 'defer' | 'turnMs'>) {}
+  constructor(private readonly env: Pick<Env, 'defer' | 'loopIterationMs'>) {}
 
-  add(session: string, call: Blocked): void {
+  add(session: string, call: BlockedCallHandle): void {
     // A blocking command holds its connection's next request until it is answered.
     invariant(!this.calls.has(session), 'a session has two blocked calls', { session });
     this.calls.set(session, call);
@@ -56,25 +56,25 @@ export class BlockedCalls {
   }
 
   /** Resolves to whether the session was blocked and this ended its call. `mayUse`: the tables in which the caller may unblock clients. */
-  async unblock(session: string, by: UnblockedBy, mayUse: (tableId: number) => boolean): Promise<boolean> {
+  async unblock(session: string, mode: UnblockMode, mayUse: (tableId: number) => boolean): Promise<boolean> {
     const call = this.calls.get(session);
-    return call !== undefined && mayUse(call.tableId) && (await call.unblock(by));
+    return call !== undefined && mayUse(call.tableId) && (await call.unblock(mode));
   }
 
-  dropAll(): void {
-    for (const call of [...this.calls.values()]) call.drop();
+  disconnectAll(): void {
+    for (const call of [...this.calls.values()]) call.disconnect();
   }
 
   /** Yields to the event loop when the turn's time is spent: there may be thousands of calls. */
   private registerAgain(isLost: (groupId: number, leaderNodeId: NodeId) => boolean): void {
     const calls = [...this.calls.values()];
     let at = 0;
-    const goOn = (): void => {
+    const processBatch = (): void => {
       while (at < calls.length) {
         calls[at++]!.registerAgain(isLost);
-        if (at < calls.length && isTurnSpent(this.env)) return this.env.defer(goOn);
+        if (at < calls.length && isLoopBudgetSpent(this.env)) return this.env.defer(processBatch);
       }
     };
-    goOn();
+    processBatch();
   }
 }

@@ -23,16 +23,16 @@ export const STARTING = {
   text: 'LOADING the node has not learned the cluster topology yet',
 } as const;
 /** The password was not checked, so this is not WRONGPASS: a retry may succeed. */
-export const CHECKS_WAIT = error('TRYAGAIN too many password checks wait');
+export const TOO_MANY_PASSWORD_CHECKS = error('TRYAGAIN too many password checks wait');
 export const NOT_SELECTED = error(
   'ERR no database is selected, because the last SELECT failed: SELECT one before other commands',
 );
-export const NOT_THIS_TABLE = error('NOPERM this user has no permissions to use this database');
+export const NO_TABLE_PERMISSION = error('NOPERM this user has no permissions to use this database');
 export const LOADING = { kind: 'error', text: 'LOADING Talus is loading the dataset in memory' } as const;
 const UNCERTAIN = error('UNCERTAIN the command may or may not have been executed', 'uncertain');
-export const DROPPED = error('ERR the table of this connection was dropped: SELECT another');
+export const TABLE_DROPPED = error('ERR the table of this connection was dropped: SELECT another');
 
-const REFUSALS: Readonly<Record<(RouteOutcome & { kind: 'refused' })['why'], Reply>> = {
+const REJECTIONS: Readonly<Record<(RouteOutcome & { kind: 'refused' })['reason'], Reply>> = {
   noLeader: error('CLUSTERDOWN Hash slot not served'),
   notLeader: error('CLUSTERDOWN Hash slot not served'),
   busy: error('TRYAGAIN too many requests wait for this slot'),
@@ -44,7 +44,7 @@ const REFUSALS: Readonly<Record<(RouteOutcome & { kind: 'refused' })['why'], Rep
   diskFull: error('MISCONF the disk is nearly full: commands that may need more room are refused'),
 };
 
-export function replyTo(outcome: RouteOutcome): Reply {
+export function outcomeToReply(outcome: RouteOutcome): Reply {
   if (outcome.kind === 'done') return outcome.replies[0]!;
-  return outcome.kind === 'unknown' ? UNCERTAIN : REFUSALS[outcome.why];
+  return outcome.kind === 'unknown' ? UNCERTAIN : REJECTIONS[outcome.reason];
 }

@@ -14,9 +14,9 @@ import type { NodeId, PeerTransport } from '../../rpc/transport/transport.js';
 import type { Env } from '../../runtime/env.js';
 import type { Waiter } from '../../slot/blocked/blocked-clients.js';
 import type { Interval } from '../../slot/model/position.js';
-import type { Group } from '../../slot/model/request-body.js';
+import type { RequestBody } from '../../slot/model/request-body.js';
 import type { Outcome, SlotRequest } from '../../slot/requests/request.js';
-import type { AckAnswer, AckQuestion } from '../../slot/requests/wait-acks.js';
+import type { AckQuery, AckReply } from '../../slot/requests/wait-acks.js';
 import type { Tracer } from '../stats/tracer.js';
 import { BlockedCalls } from './blocked-calls.js';
 import { LargeReplies } from './large-replies.js';
@@ -24,7 +24,7 @@ import {
   type ForwardedRequest,
   type ForwardOutcome,
   type Leadership,
-  Outstanding,
+  OutstandingRequests,
 } from './outstanding-requests.js';
 import type { Payload } from './payload.js';
 import { PeerRequests, WAITING_BYTES_MAX } from './peer-requests.js';
@@ -33,8 +33,8 @@ import {
   decodeRequest,
   encodeReplyMessage,
   encodeRequest,
-  readerNamed,
-  type Verdict,
+  parseTrackingNodeId,
+  type RemovalVerdict,
   type WireReply,
   type WireRequest,
 } from './wire.js';
@@ -42,8 +42,8 @@ import {
 export type { ForwardedRequest, ForwardOutcome, Leadership } from './outstanding-requests.js';
 
 /** A node's verdict on whether a group has removed a member, and the term for which it holds. */
-export interface RemovalAnswer {
-  readonly verdict: Verdict;
+export interface RemovalProof {
+  readonly verdict: RemovalVerdict;
   readonly term: number;
 }
 
@@ -55,19 +55,19 @@ export interface LocalSlots {
   readNow(
     groupId: number,
     session: string,
-    group: Group,
+    body: RequestBody,
     expectedTerm: number,
-    meant?: Interval,
-    reader?: number,
+    expectedRange?: Interval,
+    trackingNodeId?: number,
   ): ReadReplies;
   execute(groupId: number, request: SlotRequest<Reply, Payload>, expectedTerm: number): void;
   leadership(groupId: number): Leadership;
   /** The range of keys that the group's replica on this node owns; undefined if there is no replica. */
   rangeOf(groupId: number): Interval | undefined;
-  removalProof(groupId: number, memberId: MemberId, memberTerm: number): RemovalAnswer;
-  askAcks(groupId: number, question: AckQuestion): void;
+  removalProof(groupId: number, memberId: MemberId, memberTerm: number): RemovalProof;
+  queryAcks(groupId: number, query: AckQuery): void;
   /** Removes a blocked client from the slot's wait queue. */
-  leave(groupId: number, session: string, part: number): void;
+  removeWaiter(groupId: number, session: string, part: number): void;
 }
 
 /** The peer may answer as late as the deadline; this is the extra time for its reply to arrive. */
@@ -77,13 +77,13 @@ const REQUEST_ID_START_MAX = 2 ** 50;
 export class Forwarder {
   /** Starts at a random number, so that a late reply to this node's previous process matches no request. */
   private nextRequestId: number;
-  private readonly outstanding: Outstanding;
-  private readonly questions = new Map<number, (leader: Leadership) => void>();
-  private readonly removalProofs = new Map<number, (proof: RemovalAnswer) => void>();
-  private readonly acks = new Map<number, (answer: AckAnswer) => void>();
+  private readonly outstanding: OutstandingRequests;
+  private readonly leaderQueries = new Map<number, (leader: Leadership) => void>();
+  private readonly removalProofRequests = new Map<number, (proof: RemovalProof) => void>();
+  private readonly ackQueries = new Map<number, (onReply: AckReply) => void>();
   private readonly writer = new ReplyWriter();
-  private readonly requests: PeerRequests<WireRequest & { kind: 'execute' }>;
-  private readonly large: LargeReplies;
+  private readonly peerRequests: PeerRequests<WireRequest & { kind: 'execute' }>;
+  private readonly largeReplies: LargeReplies;
   /** Calls of this node's clients that wait for an element. */
   readonly blocked: BlockedCalls;
 
@@ -97,18 +97,18 @@ export class Forwarder {
   ) {
     this.nextRequestId = Math.floor(env.random.float() * REQUEST_ID_START_MAX);
     this.blocked = new BlockedCalls(env);
-    const turns = new FairScheduler(
+    const scheduler = new FairScheduler(
       (run) => env.defer(run),
       undefined,
       undefined,
-      () => env.turnMs(),
+      () => env.loopIterationMs(),
     );
-    this.outstanding = new Outstanding(env, requestTimeoutMs, turns);
-    this.large = new LargeReplies(env, transport, turns, () => this.requests.goOn());
-    this.requests = new PeerRequests(
-      turns,
-      (from, request) => this.executeFor(from, request),
-      (from) => this.large.hasRoomFor(from),
+    this.outstanding = new OutstandingRequests(env, requestTimeoutMs, scheduler);
+    this.largeReplies = new LargeReplies(env, transport, scheduler, () => this.peerRequests.scheduleRun());
+    this.peerRequests = new PeerRequests(
+      scheduler,
+      (from, request) => this.executeForPeer(from, request),
+      (from) => this.largeReplies.hasCapacityFor(from),
       Math.min(peerRequestBytesMax, WAITING_BYTES_MAX),
     );
   }
@@ -123,57 +123,57 @@ export class Forwarder {
       remainingMs: request.deadlineMs - this.env.monotonicMs(),
       session: request.session,
       access: request.kind,
-      group: request.group,
-      takesParts: true,
-      waits: request.waits,
-      meant: request.meant,
-      trace: request.followed?.context,
+      body: request.body,
+      acceptsMultipartReply: true,
+      waits: request.blockingPart,
+      expectedRange: request.expectedRange,
+      trace: request.trace?.context,
     });
     // Registered first: a transport may answer within send.
     this.outstanding.add(requestId, { peer, deadlineMs: request.deadlineMs + REPLY_GRACE_MS, request });
     if (this.transport.send(peer, 'request', message)) return;
-    this.outstanding.settle(requestId, { kind: 'refused', why: 'notLeader', leader: undefined });
+    this.outstanding.settle(requestId, { kind: 'refused', reason: 'notLeader', leader: undefined });
   }
 
   /** Asks a peer for a group's leader. `answer` is never called if no reply comes in time. */
-  ask(peer: NodeId, groupId: number, answer: (leader: Leadership) => void): void {
+  queryLeader(peer: NodeId, groupId: number, onReply: (leader: Leadership) => void): void {
     const requestId = ++this.nextRequestId;
     if (!this.transport.send(peer, 'request', encodeRequest({ kind: 'leader', requestId, groupId }))) return;
-    this.questions.set(requestId, answer);
-    this.env.after(REPLY_GRACE_MS, () => this.questions.delete(requestId));
+    this.leaderQueries.set(requestId, onReply);
+    this.env.after(REPLY_GRACE_MS, () => this.leaderQueries.delete(requestId));
   }
 
   /** Asks a peer whether a group has removed a member, whose term is `term`. `answer` is never called if no reply comes in time. */
-  askRemovalProof(
+  requestRemovalProof(
     peer: NodeId,
     groupId: number,
     memberId: MemberId,
     term: number,
-    answer: (proof: RemovalAnswer) => void,
+    onReply: (proof: RemovalProof) => void,
   ): void {
     const requestId = ++this.nextRequestId;
-    const question = encodeRequest({ kind: 'removalProof', requestId, groupId, memberId, term });
-    this.removalProofs.set(requestId, answer);
-    this.env.after(REPLY_GRACE_MS, () => this.removalProofs.delete(requestId));
-    this.transport.send(peer, 'request', question);
+    const message = encodeRequest({ kind: 'removalProof', requestId, groupId, memberId, term });
+    this.removalProofRequests.set(requestId, onReply);
+    this.env.after(REPLY_GRACE_MS, () => this.removalProofRequests.delete(requestId));
+    this.transport.send(peer, 'request', message);
   }
 
   /** Asks a leader how many members have an entry on disk. No reply in time counts as a refusal. */
-  askAcks(peer: NodeId, groupId: number, question: AckQuestion): void {
+  queryAcks(peer: NodeId, groupId: number, query: AckQuery): void {
     const requestId = ++this.nextRequestId;
-    const remainingMs = Math.max(0, question.deadlineMs - this.env.monotonicMs());
-    const { index, term, needed } = question;
-    const settle = (answer: AckAnswer): void => {
-      if (this.acks.delete(requestId)) question.answer(answer);
+    const remainingMs = Math.max(0, query.deadlineMs - this.env.monotonicMs());
+    const { index, term, needed } = query;
+    const settle = (result: AckReply): void => {
+      if (this.ackQueries.delete(requestId)) query.reply(result);
     };
-    this.acks.set(requestId, settle);
+    this.ackQueries.set(requestId, settle);
     this.env.after(remainingMs + REPLY_GRACE_MS, () => settle({ kind: 'refused' }));
     const message = encodeRequest({ kind: 'acks', requestId, groupId, index, term, needed, remainingMs });
     if (!this.transport.send(peer, 'request', message)) settle({ kind: 'refused' });
   }
 
   /** Removes a blocked client from the wait queue at the peer that leads the group. */
-  leave(peer: NodeId, groupId: number, session: string, part: number): void {
+  removeWaiter(peer: NodeId, groupId: number, session: string, part: number): void {
     this.transport.send(
       peer,
       'request',
@@ -183,8 +183,9 @@ export class Forwarder {
 
   /** Wakes a client that is blocked on a slot led here. False: the message to the client's node could not be sent. */
   wakeClient(groupId: number, { from, session, part }: Waiter): boolean {
-    if (from !== undefined) return this.reply(from, { kind: 'woken', requestId: 0, groupId, session, part });
-    if (!this.blocked.wake(groupId, session, part)) this.local.leave(groupId, session, part);
+    if (from !== undefined)
+      return this.sendReply(from, { kind: 'woken', requestId: 0, groupId, session, part });
+    if (!this.blocked.wake(groupId, session, part)) this.local.removeWaiter(groupId, session, part);
     return true;
   }
 
@@ -198,18 +199,18 @@ export class Forwarder {
     const { requestId, groupId } = request;
     if (request.kind === 'leader') {
       const { nodeId, term } = this.local.leadership(groupId);
-      this.reply(from, { kind: 'leader', requestId, leaderNodeId: nodeId, term });
+      this.sendReply(from, { kind: 'leader', requestId, leaderNodeId: nodeId, term });
       return;
     }
     if (request.kind === 'removalProof') {
       const proof = this.local.removalProof(groupId, request.memberId, request.term);
-      this.reply(from, { kind: 'removalProof', requestId, ...proof });
+      this.sendReply(from, { kind: 'removalProof', requestId, ...proof });
       return;
     }
-    if (request.kind === 'acks') return this.answerAcks(from, request);
-    if (request.kind === 'leave') return this.local.leave(groupId, request.session, request.part);
-    if (this.requests.add(from, request, message.length)) return;
-    this.reply(from, this.wireReply(requestId, groupId, { kind: 'refused', why: 'busy' }));
+    if (request.kind === 'acks') return this.handleAckQuery(from, request);
+    if (request.kind === 'leave') return this.local.removeWaiter(groupId, request.session, request.part);
+    if (this.peerRequests.add(from, request, message.length)) return;
+    this.sendReply(from, this.toWireReply(requestId, groupId, { kind: 'refused', reason: 'busy' }));
   }
 
   onReply(message: Buffer, from: NodeId = 0): void {
@@ -218,36 +219,41 @@ export class Forwarder {
       case 'woken': {
         const { groupId, session, part } = reply;
         // The session is no longer blocked: leave the queue, so that the leader wakes the next client.
-        if (!this.blocked.wake(groupId, session, part)) this.leave(from, groupId, session, part);
+        if (!this.blocked.wake(groupId, session, part)) this.removeWaiter(from, groupId, session, part);
         break;
       }
       case 'leader':
-        this.questions.get(reply.requestId)?.({ nodeId: reply.leaderNodeId, term: reply.term });
-        this.questions.delete(reply.requestId);
+        this.leaderQueries.get(reply.requestId)?.({ nodeId: reply.leaderNodeId, term: reply.term });
+        this.leaderQueries.delete(reply.requestId);
         break;
       case 'removalProof':
-        this.removalProofs.get(reply.requestId)?.({ verdict: reply.verdict, term: reply.term });
-        this.removalProofs.delete(reply.requestId);
+        this.removalProofRequests.get(reply.requestId)?.({ verdict: reply.verdict, term: reply.term });
+        this.removalProofRequests.delete(reply.requestId);
         break;
       case 'part':
-        this.outstanding.takePart(reply.requestId, reply.bytes);
+        this.outstanding.addPart(reply.requestId, reply.bytes);
         break;
       case 'done': {
-        const { requestId, at } = reply;
+        const { requestId, at: logPosition } = reply;
         const replies = reply.replies.map((bytes) => this.outstanding.decode(requestId, bytes));
         const outcome: ForwardOutcome =
-          at === undefined ? { kind: 'done', replies } : { kind: 'done', replies, at };
+          logPosition === undefined ? { kind: 'done', replies } : { kind: 'done', replies, logPosition };
         this.outstanding.settle(requestId, outcome);
         break;
       }
       case 'acks':
-        this.acks.get(reply.requestId)?.({ kind: 'acks', count: reply.count, lost: reply.lost });
+        this.ackQueries.get(reply.requestId)?.({ kind: 'acks', count: reply.count, lost: reply.lost });
         break;
       case 'refused': {
-        this.acks.get(reply.requestId)?.({ kind: 'refused' });
+        this.ackQueries.get(reply.requestId)?.({ kind: 'refused' });
         const leader = { nodeId: reply.leaderNodeId, term: reply.term };
-        const { why, range } = reply;
-        this.outstanding.settle(reply.requestId, { kind: 'refused', why, leader, ...(range && { range }) });
+        const { reason, range } = reply;
+        this.outstanding.settle(reply.requestId, {
+          kind: 'refused',
+          reason,
+          leader,
+          ...(range && { range }),
+        });
         break;
       }
       case 'unknown':
@@ -255,24 +261,29 @@ export class Forwarder {
     }
   }
 
-  private executeFor(from: NodeId, request: WireRequest & { kind: 'execute' }): void {
-    const { requestId, groupId, session, group, expectedTerm, meant } = request;
-    const reader = readerNamed(session);
+  private executeForPeer(from: NodeId, request: WireRequest & { kind: 'execute' }): void {
+    const { requestId, groupId, session, body, expectedTerm, expectedRange } = request;
+    const trackingNodeId = parseTrackingNodeId(session);
     const isRead = request.access === 'read';
-    const followed = request.trace && this.tracer?.followFromPeer(request.trace, groupId);
+    const trace = request.trace && this.tracer?.traceForwardedRequest(request.trace, groupId);
     const done = (outcome: Outcome<Reply>): void => {
-      followed?.ended(outcome.kind);
-      if (outcome.kind === 'done' && request.takesParts && LargeReplies.isLarge(outcome.replies[0]!))
-        return this.large.send(from, requestId, outcome.replies[0]!, outcome.at);
-      if (this.reply(from, this.wireReply(requestId, groupId, outcome)) || outcome.kind !== 'done') return;
+      trace?.ended(outcome.kind);
+      if (
+        outcome.kind === 'done' &&
+        request.acceptsMultipartReply &&
+        LargeReplies.isLarge(outcome.replies[0]!)
+      )
+        return this.largeReplies.send(from, requestId, outcome.replies[0]!, outcome.logPosition);
+      if (this.sendReply(from, this.toWireReply(requestId, groupId, outcome)) || outcome.kind !== 'done')
+        return;
       // The transport refused the reply, but may take a short one: a read counts as refused, a write's outcome as unknown.
-      const instead: Outcome<Reply> = isRead ? { kind: 'refused', why: 'busy' } : { kind: 'unknown' };
-      this.reply(from, this.wireReply(requestId, groupId, instead));
+      const fallback: Outcome<Reply> = isRead ? { kind: 'refused', reason: 'busy' } : { kind: 'unknown' };
+      this.sendReply(from, this.toWireReply(requestId, groupId, fallback));
     };
-    const { waits } = request;
+    const { waits: blockingPart } = request;
     const replies =
-      isRead && waits === undefined && group.kind !== 'unit'
-        ? this.local.readNow(groupId, session, group, expectedTerm, meant, reader)
+      isRead && blockingPart === undefined && body.kind !== 'unit'
+        ? this.local.readNow(groupId, session, body, expectedTerm, expectedRange, trackingNodeId)
         : undefined;
     if (replies !== undefined) return done({ kind: 'done', replies });
     const deadlineMs = this.env.monotonicMs() + request.remainingMs;
@@ -280,51 +291,57 @@ export class Forwarder {
       groupId,
       {
         session,
-        reader,
+        trackingNodeId,
         kind: request.access,
-        here: false,
-        group,
+        allowFollowerRead: false,
+        body,
         deadlineMs,
-        waits,
-        meant,
+        blockingPart,
+        expectedRange,
         from,
-        followed,
+        trace,
         done,
       },
       expectedTerm,
     );
   }
 
-  private answerAcks(from: NodeId, request: WireRequest & { kind: 'acks' }): void {
+  private handleAckQuery(from: NodeId, request: WireRequest & { kind: 'acks' }): void {
     const { requestId, groupId, index, term, needed, remainingMs } = request;
     const deadlineMs = this.env.monotonicMs() + remainingMs;
-    const answer = (found: AckAnswer): void => {
-      if (found.kind === 'acks') return void this.reply(from, { ...found, requestId });
+    const onReply = (result: AckReply): void => {
+      if (result.kind === 'acks') return void this.sendReply(from, { ...result, requestId });
       const { nodeId: leaderNodeId, term: leaderTerm } = this.local.leadership(groupId);
-      this.reply(from, { kind: 'refused', requestId, why: 'notLeader', leaderNodeId, term: leaderTerm });
+      this.sendReply(from, {
+        kind: 'refused',
+        requestId,
+        reason: 'notLeader',
+        leaderNodeId,
+        term: leaderTerm,
+      });
     };
-    this.local.askAcks(groupId, { index, term, needed, deadlineMs, answer });
+    this.local.queryAcks(groupId, { index, term, needed, deadlineMs, reply: onReply });
   }
 
-  private wireReply(requestId: number, groupId: number, outcome: Outcome<Reply>): WireReply {
+  private toWireReply(requestId: number, groupId: number, outcome: Outcome<Reply>): WireReply {
     if (outcome.kind === 'unknown') return { kind: 'unknown', requestId };
     if (outcome.kind === 'done') {
-      const replies = outcome.replies.map((reply) => this.encodeOne(reply));
-      const { at } = outcome;
-      return at === undefined
+      const replies = outcome.replies.map((reply) => this.encodeSingleReply(reply));
+      const { logPosition } = outcome;
+      return logPosition === undefined
         ? { kind: 'done', requestId, replies }
-        : { kind: 'done', requestId, replies, at };
+        : { kind: 'done', requestId, replies, at: logPosition };
     }
     const { nodeId, term } = this.local.leadership(groupId);
-    const range = outcome.why === 'moved' ? this.local.rangeOf(groupId) : undefined;
-    return { kind: 'refused', requestId, why: outcome.why, leaderNodeId: nodeId, term, range };
+    const range = outcome.reason === 'moved' ? this.local.rangeOf(groupId) : undefined;
+    return { kind: 'refused', requestId, reason: outcome.reason, leaderNodeId: nodeId, term, range };
   }
 
-  private reply(to: NodeId, reply: WireReply): boolean {
+  private sendReply(to: NodeId, reply: WireReply): boolean {
     return this.transport.send(to, 'reply', encodeReplyMessage(reply));
   }
 
-  private encodeOne(reply: Reply): Buffer {
+  private encodeSingleReply(reply: Reply): Buffer {
     encodeReply(reply, 'peer', this.writer);
     return this.writer.take();
   }

@@ -4,62 +4,64 @@
  * A slot that was split refuses requests for keys that it no longer has, and goes on with the rest of a pipeline. A refused request may still run
  * at the other slot, as long as only requests for other keys have overtaken it.
  */
-import { gate } from '../../commands/core/command-table.js';
+import { resolveCommand } from '../../commands/core/command-table.js';
 import type { Payload } from './payload.js';
 
-export interface Ordered {
+export interface OrderedRequest {
   readonly kind: 'read' | 'write';
   readonly sequence: number;
-  readonly group: Payload;
+  readonly body: Payload;
 }
 
 /** Sequence numbers of the newest read and the newest write. */
-export type Newest = Record<Ordered['kind'], number>;
+export type LatestSequences = Record<OrderedRequest['kind'], number>;
 
-export const NONE: Readonly<Newest> = { read: 0, write: 0 };
+export const NO_SEQUENCES: Readonly<LatestSequences> = { read: 0, write: 0 };
 
-function note(newest: Newest, { kind, sequence }: Ordered): void {
-  newest[kind] = Math.max(newest[kind], sequence);
+function recordSequence(latest: LatestSequences, { kind, sequence }: OrderedRequest): void {
+  latest[kind] = Math.max(latest[kind], sequence);
 }
 
 /** Whether a newer request has overtaken this one. Reads may overtake each other, as they may in a slot. */
-export function isOvertaken({ kind, sequence }: Ordered, { read, write }: Newest): boolean {
+export function isOvertaken({ kind, sequence }: OrderedRequest, { read, write }: LatestSequences): boolean {
   return sequence < (kind === 'read' ? write : Math.max(read, write));
 }
 
 /** The requests of `left` that a request of `ran` has overtaken. */
-export function overtaken<Request extends Ordered>(
-  left: readonly Request[],
-  ran: readonly Ordered[],
+export function findOvertaken<Request extends OrderedRequest>(
+  candidates: readonly Request[],
+  executed: readonly OrderedRequest[],
 ): ReadonlySet<Request> {
-  const all: Newest = { ...NONE };
-  const ofAnyKey: Newest = { ...NONE };
-  const byKey = new Map<string, Newest>();
-  for (const request of ran) {
-    note(all, request);
-    const keys = keysOf(request.group);
-    if (keys === undefined) note(ofAnyKey, request);
+  const all: LatestSequences = { ...NO_SEQUENCES };
+  const anyKey: LatestSequences = { ...NO_SEQUENCES };
+  const byKey = new Map<string, LatestSequences>();
+  for (const request of executed) {
+    recordSequence(all, request);
+    const keys = requestKeys(request.body);
+    if (keys === undefined) recordSequence(anyKey, request);
     for (const key of keys ?? []) {
-      const newest = byKey.get(key) ?? { ...NONE };
-      note(newest, request);
-      byKey.set(key, newest);
+      const latest = byKey.get(key) ?? { ...NO_SEQUENCES };
+      recordSequence(latest, request);
+      byKey.set(key, latest);
     }
   }
-  const isLate = (request: Request): boolean => {
-    const keys = keysOf(request.group);
+  const wasOvertaken = (request: Request): boolean => {
+    const keys = requestKeys(request.body);
     if (keys === undefined) return isOvertaken(request, all);
-    return [ofAnyKey, ...keys.map((key) => byKey.get(key) ?? NONE)].some((one) => isOvertaken(request, one));
+    return [anyKey, ...keys.map((key) => byKey.get(key) ?? NO_SEQUENCES)].some((latest) =>
+      isOvertaken(request, latest),
+    );
   };
-  return new Set(left.filter(isLate));
+  return new Set(candidates.filter(wasOvertaken));
 }
 
 /** The keys of a request; undefined if it may touch any key of its slot, like a script or a command without keys. */
-function keysOf(group: Payload): readonly string[] | undefined {
-  if (group.kind !== 'lone' && group.kind !== 'atomic') return undefined;
+function requestKeys(body: Payload): readonly string[] | undefined {
+  if (body.kind !== 'lone' && body.kind !== 'atomic') return undefined;
   const keys: string[] = [];
-  for (const argv of group.commands) {
-    const request = gate(argv);
-    if (request.kind !== 'request' || request.row.scripts !== undefined || request.keys.length === 0)
+  for (const argv of body.commands) {
+    const request = resolveCommand(argv);
+    if (request.kind !== 'request' || request.spec.scripts !== undefined || request.keys.length === 0)
       return undefined;
     for (const key of request.keys) keys.push(key.toString('latin1'));
   }

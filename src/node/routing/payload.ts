@@ -14,22 +14,22 @@
  * The older release 859279b uses the same encoding.
  */
 
-import type { CommandGroup, Group, WatchedKeys } from '../../slot/model/request-body.js';
+import type { CommandBatch, RequestBody, WatchedKeys } from '../../slot/model/request-body.js';
 import {
-  readCommands,
-  userOf,
-  withoutUser,
-  withUser,
-  writtenCommands,
+  addUserPrefix,
+  bodyFromCommands,
+  bodyToCommands,
+  parseUserPrefix,
+  stripUserPrefix,
 } from '../../slot/model/request-body-codec.js';
 import type { Argv } from '../../slot/model/state-machine.js';
 import { FormatError } from '../../util/bytes.js';
-import type { TableCommand, Unit, Watched } from './dist-txn.js';
+import type { DistTxn, TableCommand, Watched } from './dist-txn.js';
 
-export type Payload = Group | Unit;
+export type Payload = RequestBody | DistTxn;
 
-const GUARD = Buffer.from('WATCH');
-const [UNIT, WATCHED, TABLE] = ['unit', 'watched', 'table'].map((name) => Buffer.from(`\0${name}`)) as [
+const WATCH = Buffer.from('WATCH');
+const [DIST_TXN, WATCHED, TABLE] = ['unit', 'watched', 'table'].map((name) => Buffer.from(`\0${name}`)) as [
   Buffer,
   Buffer,
   Buffer,
@@ -41,56 +41,56 @@ export function isAtomic(payload: Payload): boolean {
 }
 
 export function encodePayload(payload: Payload): readonly Argv[] {
-  if (payload.kind === 'unit') return writtenUnit(payload);
-  const commands = writtenCommands(payload);
+  if (payload.kind === 'unit') return encodeDistTxn(payload);
+  const commands = bodyToCommands(payload);
   if (payload.watched === undefined) return commands;
-  return [...payload.watched.map(({ token, keys }) => [GUARD, word(token), ...keys]), ...commands];
+  return [...payload.watched.map(({ token, keys }) => [WATCH, toArg(token), ...keys]), ...commands];
 }
 
 /** Throws FormatError. */
-export function decodePayload(kind: CommandGroup['kind'], written: readonly Argv[]): Payload {
-  const name = written[0]?.[0];
-  if (kind === 'lone' || name === undefined) return readCommands(kind, written);
-  if (name.equals(UNIT)) return readUnit(written.slice(1));
-  if (!name.equals(GUARD)) return readCommands(kind, written);
-  const guards = written.filter(([first]) => first?.equals(GUARD));
-  const group = readCommands(kind, written.slice(guards.length));
-  return { ...group, watched: guards.map(([, ...words]) => watchedOf(words)) };
+export function decodePayload(kind: CommandBatch['kind'], encoded: readonly Argv[]): Payload {
+  const name = encoded[0]?.[0];
+  if (kind === 'lone' || name === undefined) return bodyFromCommands(kind, encoded);
+  if (name.equals(DIST_TXN)) return decodeDistTxn(encoded.slice(1));
+  if (!name.equals(WATCH)) return bodyFromCommands(kind, encoded);
+  const watches = encoded.filter(([first]) => first?.equals(WATCH));
+  const body = bodyFromCommands(kind, encoded.slice(watches.length));
+  return { ...body, watched: watches.map(([, ...args]) => decodeWatchedKeys(args)) };
 }
 
-function writtenUnit({ watched, commands }: Unit): readonly Argv[] {
-  const guards = watched.map(({ groupId, token, keys }) => [WATCHED, word(groupId), word(token), ...keys]);
-  const inTables = commands.flatMap(({ tableId, argv, user }, at) => {
-    const written = withUser(argv, user);
-    return tableId === commands[at - 1]?.tableId ? [written] : [[TABLE, word(tableId)], written];
+function encodeDistTxn({ watched, commands }: DistTxn): readonly Argv[] {
+  const watches = watched.map(({ groupId, token, keys }) => [WATCHED, toArg(groupId), toArg(token), ...keys]);
+  const tableCommands = commands.flatMap(({ tableId, argv, user }, at) => {
+    const encoded = addUserPrefix(argv, user);
+    return tableId === commands[at - 1]?.tableId ? [encoded] : [[TABLE, toArg(tableId)], encoded];
   });
-  return [[UNIT], ...guards, ...inTables];
+  return [[DIST_TXN], ...watches, ...tableCommands];
 }
 
-function readUnit(written: readonly Argv[]): Unit {
+function decodeDistTxn(encoded: readonly Argv[]): DistTxn {
   const watched: Watched[] = [];
   const commands: TableCommand[] = [];
   let tableId = 0;
-  for (const argv of written) {
+  for (const argv of encoded) {
     const [name, first, ...rest] = argv;
-    if (name?.equals(WATCHED)) watched.push({ groupId: numberOf(first), ...watchedOf(rest) });
-    else if (name?.equals(TABLE)) tableId = numberOf(first);
-    else commands.push({ tableId, argv: withoutUser(argv), user: userOf(argv) });
+    if (name?.equals(WATCHED)) watched.push({ groupId: parseNumber(first), ...decodeWatchedKeys(rest) });
+    else if (name?.equals(TABLE)) tableId = parseNumber(first);
+    else commands.push({ tableId, argv: stripUserPrefix(argv), user: parseUserPrefix(argv) });
   }
   return { kind: 'unit', watched, commands };
 }
 
-function watchedOf([token, ...keys]: Argv): WatchedKeys {
+function decodeWatchedKeys([token, ...keys]: Argv): WatchedKeys {
   if (token === undefined) throw new FormatError('watched keys without a token');
   return { token: token.toString('latin1'), keys };
 }
 
-function word(value: number | string): Buffer {
+function toArg(value: number | string): Buffer {
   return Buffer.from(String(value), 'latin1');
 }
 
-function numberOf(word: Buffer | undefined): number {
-  const text = word?.toString('latin1') ?? '';
+function parseNumber(arg: Buffer | undefined): number {
+  const text = arg?.toString('latin1') ?? '';
   if (!/^\d{1,16}$/.test(text)) throw new FormatError(`number ${JSON.stringify(text)} in a unit`);
   return Number(text);
 }

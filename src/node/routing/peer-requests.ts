@@ -25,12 +25,12 @@ interface SessionRequest {
 
 export class PeerRequests<Request extends SessionRequest> {
   private readonly queues = new Map<NodeId, PeerQueue<Request>>();
-  private isDue = false;
+  private isScheduled = false;
 
   constructor(
-    private readonly turns: Pick<FairScheduler, 'defer' | 'isTimeUp'>,
+    private readonly scheduler: Pick<FairScheduler, 'defer' | 'isTimeUp'>,
     private readonly execute: (from: NodeId, request: Request) => void,
-    private readonly hasRoom: (from: NodeId) => boolean,
+    private readonly hasReplyCapacity: (from: NodeId) => boolean,
     private readonly waitingBytesMax = WAITING_BYTES_MAX,
   ) {}
 
@@ -38,7 +38,7 @@ export class PeerRequests<Request extends SessionRequest> {
   add(from: NodeId, request: Request, messageBytes: number): boolean {
     let queue = this.queues.get(from);
     if (queue === undefined) {
-      if (this.hasRoom(from) && !this.turns.isTimeUp()) {
+      if (this.hasReplyCapacity(from) && !this.scheduler.isTimeUp()) {
         this.execute(from, request);
         return true;
       }
@@ -47,31 +47,39 @@ export class PeerRequests<Request extends SessionRequest> {
     }
     if (queue.bytes >= this.waitingBytesMax) return false;
     queue.add(request, messageBytes + REQUEST_OVERHEAD_BYTES);
-    this.goOn();
+    this.scheduleRun();
     return true;
   }
 
   /** Schedules a run if any request may go on. Also to be called when a peer's replies have drained. */
-  goOn(): void {
-    if (this.isDue || ![...this.queues].some(([from, queue]) => queue.mayGoOn(this.hasRoom(from)))) return;
-    this.isDue = true;
-    this.turns.defer(() => this.run());
+  scheduleRun(): void {
+    if (
+      this.isScheduled ||
+      ![...this.queues].some(([from, queue]) => queue.hasRunnable(this.hasReplyCapacity(from)))
+    )
+      return;
+    this.isScheduled = true;
+    this.scheduler.defer(() => this.run());
   }
 
   private run(): void {
-    this.isDue = false;
+    this.isScheduled = false;
     for (const [from, queue] of [...this.queues]) {
-      if (this.turns.isTimeUp()) break;
-      for (let hasRoom = this.hasRoom(from); queue.mayGoOn(hasRoom); hasRoom = this.hasRoom(from)) {
-        if (this.turns.isTimeUp()) break;
-        this.execute(from, queue.next(hasRoom));
+      if (this.scheduler.isTimeUp()) break;
+      for (
+        let hasReplyCapacity = this.hasReplyCapacity(from);
+        queue.hasRunnable(hasReplyCapacity);
+        hasReplyCapacity = this.hasReplyCapacity(from)
+      ) {
+        if (this.scheduler.isTimeUp()) break;
+        this.execute(from, queue.next(hasReplyCapacity));
       }
       // Move this peer behind those that had no turn.
       this.queues.delete(from);
       if (!queue.isEmpty) this.queues.set(from, queue);
       else invariant(queue.bytes === 0, "a peer's empty queue counts bytes", { from, bytes: queue.bytes });
     }
-    this.goOn();
+    this.scheduleRun();
   }
 }
 
@@ -82,36 +90,36 @@ class PeerQueue<Request extends SessionRequest> {
   private readonly others = new Queue<Waiting<Request>>();
   /** Number of requests that each session has in `others`. */
   private readonly sessions = new Map<string, number>();
-  private added = 0;
+  private arrivalCount = 0;
   bytes = 0;
 
   get isEmpty(): boolean {
     return this.writes.length + this.others.length === 0;
   }
 
-  mayGoOn(hasRoom: boolean): boolean {
-    return this.writes.length > 0 || (hasRoom && this.others.length > 0);
+  hasRunnable(hasReplyCapacity: boolean): boolean {
+    return this.writes.length > 0 || (hasReplyCapacity && this.others.length > 0);
   }
 
   add(request: Request, bytes: number): void {
     const { access, session } = request;
-    const before = this.sessions.get(session) ?? 0;
-    const entry = { arrival: this.added++, bytes, request };
+    const queuedCount = this.sessions.get(session) ?? 0;
+    const entry = { arrival: this.arrivalCount++, bytes, request };
     this.bytes += bytes;
-    if (access === 'write' && before === 0) return this.writes.push(entry);
-    this.sessions.set(session, before + 1);
+    if (access === 'write' && queuedCount === 0) return this.writes.push(entry);
+    this.sessions.set(session, queuedCount + 1);
     this.others.push(entry);
   }
 
   /** Takes the oldest request that may run. */
-  next(hasRoom: boolean): Request {
-    const isWrite = !hasRoom || firstArrival(this.writes) < firstArrival(this.others);
+  next(hasReplyCapacity: boolean): Request {
+    const isWrite = !hasReplyCapacity || firstArrival(this.writes) < firstArrival(this.others);
     const { request, bytes } = (isWrite ? this.writes : this.others).shift()!;
     this.bytes -= bytes;
     if (isWrite) return request;
-    const left = (this.sessions.get(request.session) ?? 0) - 1;
-    invariant(left >= 0, 'a waiting request is not counted for its session', { left, bytes });
-    if (left > 0) this.sessions.set(request.session, left);
+    const remaining = (this.sessions.get(request.session) ?? 0) - 1;
+    invariant(remaining >= 0, 'a waiting request is not counted for its session', { left: remaining, bytes });
+    if (remaining > 0) this.sessions.set(request.session, remaining);
     else this.sessions.delete(request.session);
     return request;
   }

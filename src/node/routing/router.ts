@@ -6,27 +6,27 @@ import type { RouterSettings } from '../config/settings.js';
 import type { Tracer } from '../stats/tracer.js';
 import type { TopologyView } from '../topology/topology-view.js';
 import type { Forwarder, LocalSlots } from './forwarder.js';
-import { SharedWalks } from './keys-scan.js';
-import type { Leaders } from './leader-cache.js';
+import { KeysScanQueue } from './keys-scan.js';
+import type { LeaderCache } from './leader-cache.js';
 
 /** The node whose clients' commands are routed. */
 export interface RoutingNode {
   readonly nodeId: number;
-  topology(): Pick<TopologyView, 'epoch' | 'layout' | 'tableById' | 'meantBy'>;
-  publishedTopology(): Pick<TopologyView, 'isGone'>;
+  topology(): Pick<TopologyView, 'epoch' | 'layout' | 'tableById' | 'expectedRange'>;
+  publishedTopology(): Pick<TopologyView, 'isGroupGone'>;
   /** Reports the range with which a group rejected a request that was sent in this epoch (node/topology/routing-topology.ts). */
   rangeReported(groupId: number, range: Interval, epoch: number): void;
 }
 
 export class Router {
-  readonly walks = new SharedWalks();
+  readonly keysScans = new KeysScanQueue();
 
   constructor(
     readonly env: Env,
     readonly node: RoutingNode,
     readonly local: LocalSlots,
     readonly forwarder: Forwarder,
-    readonly leaders: Leaders,
+    readonly leaders: LeaderCache,
     readonly settings: RouterSettings,
     readonly tracer?: Tracer,
   ) {}
@@ -36,7 +36,7 @@ export class Router {
   }
 
   /** Whether the group no longer exists, because another one has taken over its keys. */
-  isGone(groupId: number): boolean {
-    return this.node.publishedTopology().isGone(groupId);
+  isGroupGone(groupId: number): boolean {
+    return this.node.publishedTopology().isGroupGone(groupId);
   }
 }

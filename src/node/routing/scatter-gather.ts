@@ -7,26 +7,26 @@
  */
 
 import type { TableInfo } from '../../cluster/topology.js';
-import type { Args, CommandRow, Policy } from '../../commands/core/command-spec.js';
+import type { Args, CommandSpec, ShardPolicy } from '../../commands/core/command-spec.js';
 import { isRead, isWrite, type Request } from '../../commands/core/command-table.js';
-import { namesBetween } from '../../commands/keys/key-intervals.js';
-import { joined } from '../../resp/packer.js';
+import { parseInterval } from '../../commands/keys/key-intervals.js';
+import { concatLists } from '../../resp/packer.js';
 import { array, error, integer, NULL, OK, type Reply } from '../../resp/reply.js';
 import type { Random } from '../../runtime/random.js';
 import type { Interval } from '../../slot/model/position.js';
-import { isByRange, type Slots, slotOfKey } from '../../slot/model/table-layout.js';
+import { isByRange, slotOfKey, type TableSlots } from '../../slot/model/table-layout.js';
 import { invariant } from '../../util/assert.js';
 import { pushAll } from '../../util/lists.js';
-import { replyTo } from './error-replies.js';
-import { findAnyKey, walkKeys } from './keys-scan.js';
+import { outcomeToReply } from './error-replies.js';
+import { findAnyKey, scanAllKeys } from './keys-scan.js';
 import type { RouteOutcome } from './route.js';
-import { namesMatching, slotOfCursor, slotsWith } from './scan-routing.js';
+import { findCursorSlot, patternRange, slotsInRange } from './scan-routing.js';
 
 export interface SlotPart {
   readonly slot: number;
   readonly argv: Args;
   /** For each of the part's keys, its index among the command's keys. */
-  readonly places: readonly number[];
+  readonly keyIndexes: readonly number[];
 }
 
 export type Plan =
@@ -34,7 +34,7 @@ export type Plan =
   | {
       readonly kind: 'parts';
       readonly parts: readonly SlotPart[];
-      readonly policy: Policy;
+      readonly policy: ShardPolicy;
       readonly keyCount: number;
     }
   | { readonly kind: 'scan'; readonly slot: number }
@@ -43,51 +43,56 @@ export type Plan =
   | { readonly kind: 'crossSlot' };
 
 /** Where a read or write goes in the table. */
-export function planOf(request: Request, table: Slots): Plan {
-  const { row, keys } = request;
+export function planRequest(request: Request, table: TableSlots): Plan {
+  const { spec, keys } = request;
   if (keys.length === 0) return planWithoutKeys(request, table);
   const first = slotOfKey(table, keys[0]!);
-  if (keys.length === 1 && row.reach === undefined) return { kind: 'one', slot: first };
+  if (keys.length === 1 && spec.keyPatterns === undefined) return { kind: 'one', slot: first };
   const slotOfEach = keys.map((key) => slotOfKey(table, key));
-  if (slotOfEach.every((slot) => slot === first) && reaches(request, first, table)) {
+  if (slotOfEach.every((slot) => slot === first) && undeclaredKeysAreInSlot(request, first, table)) {
     return { kind: 'one', slot: first };
   }
-  if (row.policy?.request !== 'multi_shard') return { kind: 'crossSlot' };
-  return { kind: 'parts', parts: cut(request, slotOfEach), policy: row.policy, keyCount: keys.length };
+  if (spec.policy?.request !== 'multi_shard') return { kind: 'crossSlot' };
+  return {
+    kind: 'parts',
+    parts: splitBySlot(request, slotOfEach),
+    policy: spec.policy,
+    keyCount: keys.length,
+  };
 }
 
 /** Whether the keys that the command reads without declaring them (`row.reach`) lie in this slot too. */
-function reaches({ row, argv }: Request, slot: number, table: Slots): boolean {
-  if (row.reach === undefined || table.slots === 1) return true;
+function undeclaredKeysAreInSlot({ spec, argv }: Request, slot: number, table: TableSlots): boolean {
+  if (spec.keyPatterns === undefined || table.slots === 1) return true;
   // In a table by range, keys with a common prefix may lie in several slots.
   if (isByRange(table)) return false;
-  return row.reach(argv)?.every((word) => slotOfKey(table, word) === slot) === true;
+  return spec.keyPatterns(argv)?.every((key) => slotOfKey(table, key) === slot) === true;
 }
 
-function planWithoutKeys({ row, argv }: Request, table: Slots): Plan {
-  if (row.policy?.request === 'all_shards') {
-    const slots = slotsWith(table, row.way === 'names' ? namesMatching(table, argv[1]) : undefined);
-    const parts = slots.map((slot) => ({ slot, argv, places: [] }));
-    return { kind: 'parts', parts, policy: row.policy, keyCount: 0 };
+function planWithoutKeys({ spec, argv }: Request, table: TableSlots): Plan {
+  if (spec.policy?.request === 'all_shards') {
+    const slots = slotsInRange(table, spec.routing === 'names' ? patternRange(table, argv[1]) : undefined);
+    const parts = slots.map((slot) => ({ slot, argv, keyIndexes: [] }));
+    return { kind: 'parts', parts, policy: spec.policy, keyCount: 0 };
   }
-  if (row.way === 'walk') return { kind: 'scan', slot: slotOfCursor(table, argv) };
-  if (row.way === 'range' && isByRange(table))
-    return { kind: 'range', interval: namesBetween(argv[1]!, argv[2]!) };
+  if (spec.routing === 'walk') return { kind: 'scan', slot: findCursorSlot(table, argv) };
+  if (spec.routing === 'range' && isByRange(table))
+    return { kind: 'range', interval: parseInterval(argv[1]!, argv[2]!) };
   return { kind: 'one', slot: 0 };
 }
 
-function cut({ row, argv }: Request, slotOfEach: readonly number[]): SlotPart[] {
-  const { first, step } = row.keys!.range;
-  const parts = new Map<number, { argv: Buffer[]; places: number[] }>();
-  slotOfEach.forEach((slot, place) => {
+function splitBySlot({ spec, argv }: Request, slotOfEach: readonly number[]): SlotPart[] {
+  const { first, step } = spec.keys!.range;
+  const parts = new Map<number, { argv: Buffer[]; keyIndexes: number[] }>();
+  slotOfEach.forEach((slot, keyIndex) => {
     let part = parts.get(slot);
     if (part === undefined) {
-      part = { argv: [...argv.slice(0, first)], places: [] };
+      part = { argv: [...argv.slice(0, first)], keyIndexes: [] };
       parts.set(slot, part);
     }
-    const at = first + place * step;
+    const at = first + keyIndex * step;
     pushAll(part.argv, argv.slice(at, at + step));
-    part.places.push(place);
+    part.keyIndexes.push(keyIndex);
   });
   return [...parts].map(([slot, part]) => ({ slot, ...part }));
 }
@@ -98,45 +103,49 @@ export type SendPart = (part: number, argv: Args, done: (outcome: RouteOutcome) 
 /** One plan that runs the command in each of these tables; `tableOf` gives the table of each part. */
 export function planOverTables(
   tables: readonly TableInfo[],
-  { row }: Request,
+  { spec }: Request,
   planIn: (table: TableInfo) => Plan | { readonly redirect: Reply },
 ): { readonly plan: Plan & { kind: 'parts' }; tableOf(part: number): TableInfo } {
-  const places = tables.flatMap((table) => {
+  const tableParts = tables.flatMap((table) => {
     const plan = planIn(table);
     return 'parts' in plan ? plan.parts.map((part) => ({ table, part })) : [];
   });
-  const parts = places.map(({ part }) => part);
+  const parts = tableParts.map(({ part }) => part);
   return {
-    plan: { kind: 'parts', parts, policy: row.policy!, keyCount: 0 },
-    tableOf: (part) => places[part]!.table,
+    plan: { kind: 'parts', parts, policy: spec.policy!, keyCount: 0 },
+    tableOf: (part) => tableParts[part]!.table,
   };
 }
 
 /** Asks each slot for its part, and answers once, when all have. */
-export function runParts(
-  row: CommandRow,
+export function scatterGather(
+  spec: CommandSpec,
   plan: Plan & { kind: 'parts' },
   random: Random,
-  ask: SendPart,
-  answer: (reply: Reply) => void,
+  send: SendPart,
+  onReply: (reply: Reply) => void,
   isByRange: (part: number) => boolean,
   /** Restarts the whole read after a part was refused as `moved`. False: it was not restarted, and the refusal is the answer. */
   restart: () => boolean,
 ): void {
   const finish = (outcome: RouteOutcome, all: readonly RouteOutcome[] = [outcome]): void => {
-    const isMoved = isRead(row) && all.some((one) => one.kind === 'refused' && one.why === 'moved');
-    if (!isMoved || !restart()) answer(replyTo(outcome));
+    const isMoved =
+      isRead(spec) &&
+      all.some((partOutcome) => partOutcome.kind === 'refused' && partOutcome.reason === 'moved');
+    if (!isMoved || !restart()) onReply(outcomeToReply(outcome));
   };
   gather(
     plan.parts,
-    ({ argv }, at, ended) => {
-      if (row.way === 'names') walkKeys(argv[1]!, isByRange(at), (page, done) => ask(at, page, done), ended);
-      else ask(at, argv, ended);
+    ({ argv }, at, onDone) => {
+      if (spec.routing === 'names')
+        scanAllKeys(argv[1]!, isByRange(at), (page, done) => send(at, page, done), onDone);
+      else send(at, argv, onDone);
     },
     (outcomes) => {
-      const merged = merge(row, plan, outcomes, random);
-      const foundNone = row.way === 'sample' && merged.kind === 'done' && merged.replies[0]?.kind === 'null';
-      if (foundNone) findAnyKey({ count: plan.parts.length, isByRange, ask }, random, finish);
+      const merged = mergeOutcomes(spec, plan, outcomes, random);
+      const foundNone =
+        spec.routing === 'sample' && merged.kind === 'done' && merged.replies[0]?.kind === 'null';
+      if (foundNone) findAnyKey({ count: plan.parts.length, isByRange, send }, random, finish);
       else finish(merged, outcomes);
     },
   );
@@ -145,54 +154,57 @@ export function runParts(
 /** Starts all parts, and calls `done` with their outcomes, in the order of `parts`, when the last has ended. */
 export function gather(
   parts: readonly SlotPart[],
-  start: (part: SlotPart, at: number, ended: (outcome: RouteOutcome) => void) => void,
+  start: (part: SlotPart, at: number, onDone: (outcome: RouteOutcome) => void) => void,
   done: (outcomes: readonly RouteOutcome[]) => void,
 ): void {
   const outcomes: RouteOutcome[] = new Array(parts.length);
-  let left = parts.length;
-  if (left === 0) return done(outcomes);
+  let remaining = parts.length;
+  if (remaining === 0) return done(outcomes);
   parts.forEach((part, at) => {
     start(part, at, (outcome) => {
-      invariant(outcomes[at] === undefined, 'a part of a command was answered twice', { at, left });
+      invariant(outcomes[at] === undefined, 'a part of a command was answered twice', {
+        at,
+        left: remaining,
+      });
       outcomes[at] = outcome;
-      if (--left === 0) done(outcomes);
+      if (--remaining === 0) done(outcomes);
     });
   });
 }
 
 /** Merges the parts' outcomes, given in the order of `parts`. `random` picks the reply where one part answers for all (RANDOMKEY). */
-export function merge(
-  row: CommandRow,
+export function mergeOutcomes(
+  spec: CommandSpec,
   plan: Plan & { kind: 'parts' },
   outcomes: readonly RouteOutcome[],
   random: Random,
 ): RouteOutcome {
   const failed = outcomes.filter((outcome) => outcome.kind !== 'done');
-  if (failed.length === 0) return mergeDone(row, plan, outcomes.map(replyOf), random);
-  const undone = outcomes.every((outcome) => outcome.kind === 'refused');
-  if (undone || (!isWrite(row) && failed[0]!.kind === 'refused')) return failed[0]!;
+  if (failed.length === 0) return mergeDone(spec, plan, outcomes.map(firstReply), random);
+  const allRejected = outcomes.every((outcome) => outcome.kind === 'refused');
+  if (allRejected || (!isWrite(spec) && failed[0]!.kind === 'refused')) return failed[0]!;
   return { kind: 'unknown' };
 }
 
 /** A part that answers an error had no effect. If other parts of a write succeeded, an error would be false: the outcome is unknown. */
 function mergeDone(
-  row: CommandRow,
+  spec: CommandSpec,
   plan: Plan & { kind: 'parts' },
   replies: readonly Reply[],
   random: Random,
 ): RouteOutcome {
-  const mistakes = replies.filter((reply) => reply.kind === 'error').length;
-  if (isWrite(row) && mistakes > 0 && mistakes < replies.length) return { kind: 'unknown' };
+  const errorCount = replies.filter((reply) => reply.kind === 'error').length;
+  if (isWrite(spec) && errorCount > 0 && errorCount < replies.length) return { kind: 'unknown' };
   return { kind: 'done', replies: [mergeReplies(plan, replies, random)] };
 }
 
-function replyOf(outcome: RouteOutcome): Reply {
+function firstReply(outcome: RouteOutcome): Reply {
   return outcome.kind === 'done' ? outcome.replies[0]! : error('ERR internal error');
 }
 
 function mergeReplies(plan: Plan & { kind: 'parts' }, replies: readonly Reply[], random: Random): Reply {
-  const mistake = replies.find((reply) => reply.kind === 'error');
-  if (mistake !== undefined) return mistake;
+  const firstError = replies.find((reply) => reply.kind === 'error');
+  if (firstError !== undefined) return firstError;
   switch (plan.policy.response) {
     case 'all_succeeded':
       return replies[0] ?? OK;
@@ -201,35 +213,35 @@ function mergeReplies(plan: Plan & { kind: 'parts' }, replies: readonly Reply[],
         replies.reduce((sum, reply) => sum + (reply.kind === 'integer' ? Number(reply.value) : 0), 0),
       );
     case 'agg_logical_and':
-      return array(inAll(replies));
+      return array(mergeScriptExists(replies));
     case 'special':
-      return oneOf(replies, random);
+      return pickRandomKey(replies, random);
     case 'concat':
-      return plan.keyCount === 0 ? joined('array', replies) : array(inPlaces(plan, replies));
+      return plan.keyCount === 0 ? concatLists('array', replies) : array(mergeInKeyOrder(plan, replies));
   }
 }
 
 /** SCRIPT EXISTS: for each script, whether all slots have it. */
-function inAll(replies: readonly Reply[]): Reply[] {
+function mergeScriptExists(replies: readonly Reply[]): Reply[] {
   const lists = replies.map((reply) => (reply.kind === 'array' ? reply.items : []));
-  const isThere = (item: Reply | undefined): boolean => item?.kind === 'integer' && item.value === 1;
-  return (lists[0] ?? []).map((_, at) => integer(lists.every((items) => isThere(items[at])) ? 1 : 0));
+  const exists = (item: Reply | undefined): boolean => item?.kind === 'integer' && item.value === 1;
+  return (lists[0] ?? []).map((_, at) => integer(lists.every((items) => exists(items[at])) ? 1 : 0));
 }
 
 /** RANDOMKEY: the reply of a random slot among those that have a key. */
-function oneOf(replies: readonly Reply[], random: Random): Reply {
+function pickRandomKey(replies: readonly Reply[], random: Random): Reply {
   const found = replies.filter((reply) => reply.kind !== 'null');
   return found[random.below(Math.max(1, found.length))] ?? NULL;
 }
 
 /** The items of all replies, in the order of the command's keys. */
-function inPlaces(plan: Plan & { kind: 'parts' }, replies: readonly Reply[]): Reply[] {
+function mergeInKeyOrder(plan: Plan & { kind: 'parts' }, replies: readonly Reply[]): Reply[] {
   const lists = replies.map((reply) => (reply.kind === 'array' ? reply.items : []));
-  const placed: Reply[] = new Array(plan.keyCount);
+  const ordered: Reply[] = new Array(plan.keyCount);
   lists.forEach((items, part) => {
     items.forEach((item, i) => {
-      placed[plan.parts[part]!.places[i]!] = item;
+      ordered[plan.parts[part]!.keyIndexes[i]!] = item;
     });
   });
-  return placed;
+  return ordered;
 }

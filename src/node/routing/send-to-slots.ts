@@ -6,33 +6,33 @@ import { REROUTE_PAUSE_MS } from './reroute.js';
 import type { RouteOutcome } from './route.js';
 import { type SessionQueue, sendToSlot } from './session-queue.js';
 
-export interface Question {
+export interface SlotCommand {
   readonly groupId: number;
   readonly argv: Args;
 }
 
 /**
- * Sends the commands that `questionsFor` gives for the table, and returns each with its outcome. If a split or merge has moved some keys, all are
+ * Sends the commands that `commandsFor` gives for the table, and returns each with its outcome. If a split or merge has moved some keys, all are
  * sent again by the table's current layout, until the no-leader timeout ends.
  */
-export async function askSlots(
+export async function sendToSlots(
   queue: SessionQueue,
-  known: TableInfo,
+  knownTable: TableInfo,
   kind: 'read' | 'write',
-  questionsFor: (table: TableInfo) => readonly Question[],
-): Promise<readonly (Question & { readonly outcome: RouteOutcome })[]> {
+  commandsFor: (table: TableInfo) => readonly SlotCommand[],
+): Promise<readonly (SlotCommand & { readonly outcome: RouteOutcome })[]> {
   const { env, node, settings } = queue.router;
-  const untilMs = env.monotonicMs() + settings.noLeaderTimeoutMs;
+  const deadlineMs = env.monotonicMs() + settings.noLeaderTimeoutMs;
   for (;;) {
-    const table = node.topology().tableById(known.tableId) ?? known;
-    const answers = await Promise.all(
-      questionsFor(table).map(async (question) => {
-        const group = { kind: 'lone', commands: [question.argv] } as const;
-        return { ...question, outcome: await sendToSlot(queue, question.groupId, kind, group) };
+    const table = node.topology().tableById(knownTable.tableId) ?? knownTable;
+    const results = await Promise.all(
+      commandsFor(table).map(async (command) => {
+        const body = { kind: 'lone', commands: [command.argv] } as const;
+        return { ...command, outcome: await sendToSlot(queue, command.groupId, kind, body) };
       }),
     );
-    const hasMoved = answers.some(({ outcome }) => outcome.kind === 'refused' && outcome.why === 'moved');
-    if (!hasMoved || env.monotonicMs() >= untilMs) return answers;
+    const hasMoved = results.some(({ outcome }) => outcome.kind === 'refused' && outcome.reason === 'moved');
+    if (!hasMoved || env.monotonicMs() >= deadlineMs) return results;
     await pause(env, REROUTE_PAUSE_MS);
   }
 }

@@ -20,23 +20,23 @@
 
 import type { Reply } from '../../resp/reply.js';
 import type { Timer } from '../../runtime/env.js';
-import type { LogPlace } from '../../slot/apply/applier.js';
+import type { LogPosition } from '../../slot/apply/applier.js';
 import { HASH_SLOTS } from '../../slot/model/hash-slot.js';
 import type { Interval } from '../../slot/model/position.js';
-import type { Group } from '../../slot/model/request-body.js';
+import type { RequestBody } from '../../slot/model/request-body.js';
 import type { Outcome } from '../../slot/requests/request.js';
 import { invariant } from '../../util/assert.js';
-import type { FollowedRequest } from '../stats/tracer.js';
+import type { SlotRequestTrace } from '../stats/tracer.js';
 import type { ForwardedRequest, ForwardOutcome, Leadership, ReadReplies } from './forwarder.js';
-import { same } from './leader-cache.js';
-import { isOvertaken, type Newest, NONE, overtaken } from './overtaken.js';
+import { isSameLeadership } from './leader-cache.js';
+import { findOvertaken, isOvertaken, type LatestSequences, NO_SEQUENCES } from './overtaken.js';
 import type { Payload } from './payload.js';
-import { newRoute, REROUTE_PAUSE_MS } from './reroute.js';
+import { findNewRoute, REROUTE_PAUSE_MS } from './reroute.js';
 import { MOVED, type RouteOutcome, type RouteRequest } from './route.js';
 import type { Router } from './router.js';
-import { nameOfReader } from './wire.js';
+import { trackingSessionName } from './wire.js';
 
-type State =
+type RequestState =
   /** Waits for the answers to the session's earlier requests: keys have moved since those were sent, or one of them runs alone. */
   | 'held'
   /** Waits in its lane for a leader, or for the end of requests that are in flight to another one. */
@@ -54,7 +54,7 @@ type State =
   | 'answered';
 
 /** Whether a request may go from `state` to `next`. A switch, not a table: where `next` is a constant, one or two comparisons remain. */
-function mayEnter(next: State, state: State): boolean {
+function isValidTransition(next: RequestState, state: RequestState): boolean {
   switch (next) {
     case 'held':
       return false;
@@ -76,44 +76,44 @@ function mayEnter(next: State, state: State): boolean {
 }
 
 /** With this many lanes, a session drops its idle ones before it opens another. */
-const LANES_MAX = 256;
+const SLOT_QUEUES_MAX = 256;
 /** How often a lane without a leader checks whether its group still exists. */
-const GONE_CHECK_MS = 200;
-const NO_LEADER: RouteOutcome = { kind: 'refused', why: 'noLeader' };
+const GROUP_EXISTS_CHECK_MS = 200;
+const NO_LEADER: RouteOutcome = { kind: 'refused', reason: 'noLeader' };
 const NOT_SENT: Leadership = { nodeId: 0, term: 0 };
 
 /** The part of a queue that sends requests. */
-export type RequestSender = Pick<SessionQueue, 'execute' | 'whenAnswered'>;
+export type RequestSender = Pick<SessionQueue, 'execute' | 'afterPendingRequests'>;
 
 export class SessionQueue {
   /** Log position of the session's newest write in each group, for WAIT. Bounded by the number of groups that the largest table can have. */
-  readonly writes = new Map<number, LogPlace>();
+  readonly writes = new Map<number, LogPosition>();
   /** Number of requests so far, including those answered synchronously, without those that skip the hold. */
   requestCount = 0;
   /** Sends requests past the hold. It is for requests that the held ones wait for, which would otherwise deadlock. */
-  readonly pastHold: RequestSender = {
+  readonly bypassHold: RequestSender = {
     execute: (groupId, request) => this.execute(groupId, { ...request, skipsHold: true }),
-    whenAnswered: (run) => run(),
+    afterPendingRequests: (run) => run(),
   };
   /** `arrivals` numbers requests as they arrive, for barriers; `sequence` as they enter a lane, where those that skip the hold come first. */
   private arrivals = 0;
   private sequence = 0;
-  private unanswered = 0;
+  private pendingCount = 0;
   /** This node's id, if the session's client uses client tracking. */
-  private reader: number | undefined;
+  private trackingNodeId: number | undefined;
   /** The topology's `layout` at the last request: it changes whenever keys may have moved to other slots. */
   private layout: number;
   /** Each barrier waits for `left` more answers to requests numbered up to `upTo`. */
-  private readonly barriers: { readonly upTo: number; left: number; readonly run: () => void }[] = [];
+  private readonly barriers: { readonly upTo: number; remaining: number; readonly run: () => void }[] = [];
   /** The requests of the newest hold; undefined: new requests are not held. */
   private held: QueuedRequest[] | undefined;
-  private readonly lanes = new Map<number, Lane>();
+  private readonly slotQueues = new Map<number, SlotQueue>();
   /** The requests in state `rerouting`, of all lanes. One that must wait blocks those behind it. */
   private readonly rerouting: QueuedRequest[] = [];
   /** True while `reroute` runs, its first request pauses, or a rerouted command runs as a unit. */
   private isReroutingBusy = false;
   /** Number of requests that stand for rerouted ones, and are neither answered nor being rerouted themselves. */
-  private standIns = 0;
+  private replacementCount = 0;
 
   /** `name`, by which slots' leaders know the session, must be unique in the cluster and across restarts. */
   constructor(
@@ -124,29 +124,37 @@ export class SessionQueue {
   }
 
   /** Makes replicas track the keys that the session reads. Call it only while no request is under way: it changes the session's name. */
-  rememberReads(): void {
-    if (this.reader !== undefined) return;
-    this.reader = this.router.nodeId;
-    this.name = nameOfReader(this.reader, this.name);
+  enableTracking(): void {
+    if (this.trackingNodeId !== undefined) return;
+    this.trackingNodeId = this.router.nodeId;
+    this.name = trackingSessionName(this.trackingNodeId, this.name);
   }
 
   /** Sends a request, trying `readNow` first. For a lone command `meant` defaults to the group's interval in this node's topology. */
   execute(groupId: number, request: RouteRequest): void {
-    const { kind, waits, group } = request;
-    const meant =
-      request.meant ?? (group.kind === 'lone' ? this.router.node.topology().meantBy(groupId) : undefined);
-    const mayBeNow = kind === 'read' && waits === undefined && group.kind !== 'unit';
-    const replies = mayBeNow ? this.readNow(groupId, group, meant) : undefined;
+    const { kind, waits, body } = request;
+    const expectedRange =
+      request.expectedRange ??
+      (body.kind === 'lone' ? this.router.node.topology().expectedRange(groupId) : undefined);
+    const mayServeSync = kind === 'read' && waits === undefined && body.kind !== 'unit';
+    const replies = mayServeSync ? this.readNow(groupId, body, expectedRange) : undefined;
     if (replies !== undefined) request.done({ kind: 'done', replies });
-    else this.add(groupId, meant === request.meant ? request : { ...request, meant });
+    else this.add(groupId, expectedRange === request.expectedRange ? request : { ...request, expectedRange });
   }
 
   /** Answers a read synchronously; undefined unless this node leads the slot, the session's lane to it is idle, and the read need not wait. */
-  readNow(groupId: number, group: Group, meant: Interval | undefined): ReadReplies {
+  readNow(groupId: number, body: RequestBody, expectedRange: Interval | undefined): ReadReplies {
     this.holdIfKeysMoved();
-    const lane = this.lanes.get(groupId);
-    if (this.held !== undefined || (lane !== undefined && !isIdle(lane))) return undefined;
-    const replies = this.router.local.readNow(groupId, this.name, group, 0, meant, this.reader);
+    const slotQueue = this.slotQueues.get(groupId);
+    if (this.held !== undefined || (slotQueue !== undefined && !isIdle(slotQueue))) return undefined;
+    const replies = this.router.local.readNow(
+      groupId,
+      this.name,
+      body,
+      0,
+      expectedRange,
+      this.trackingNodeId,
+    );
     if (replies !== undefined) this.requestCount++;
     return replies;
   }
@@ -155,9 +163,9 @@ export class SessionQueue {
   add(groupId: number, source: RouteRequest): void {
     if (!source.skipsHold) this.requestCount++;
     this.holdIfKeysMoved();
-    this.unanswered++;
-    const request = new QueuedRequest(this, groupId, ++this.arrivals, this.name, this.reader, source);
-    if (request.isStandIn) this.standIns++;
+    this.pendingCount++;
+    const request = new QueuedRequest(this, groupId, ++this.arrivals, this.name, this.trackingNodeId, source);
+    if (request.isReplacement) this.replacementCount++;
     if (this.held === undefined || source.skipsHold) this.enqueue(request);
     else this.held.push(request);
   }
@@ -165,25 +173,25 @@ export class SessionQueue {
   // --- held: behind the session's earlier requests ---------------------------------------------------------
 
   /** Calls `run` when all requests made so far are answered; later ones don't delay it. Callbacks run in the order of these calls. */
-  whenAnswered(run: () => void): void {
-    if (this.unanswered === 0) run();
-    else this.barriers.push({ upTo: this.arrivals, left: this.unanswered, run });
+  afterPendingRequests(run: () => void): void {
+    if (this.pendingCount === 0) run();
+    else this.barriers.push({ upTo: this.arrivals, remaining: this.pendingCount, run });
   }
 
   /**
    * Calls `run` once all earlier requests are answered, and holds later ones until it resolves. `run` must send its own requests through
-   * `pastHold`. The whole counts as one request.
+   * `bypassHold`. The whole counts as one request.
    */
-  async runAlone(run: () => Promise<void>): Promise<void> {
+  async runExclusive(run: () => Promise<void>): Promise<void> {
     const held: QueuedRequest[] = [];
     this.held = held;
-    const earlier = new Promise<void>((resolve) => this.whenAnswered(resolve));
+    const earlier = new Promise<void>((resolve) => this.afterPendingRequests(resolve));
     const arrival = ++this.arrivals;
-    this.unanswered++;
+    this.pendingCount++;
     await earlier;
     await run();
     this.release(held);
-    this.passBarriers(arrival);
+    this.releaseBarriers(arrival);
   }
 
   /** Whether new requests are held behind earlier ones. */
@@ -200,14 +208,14 @@ export class SessionQueue {
     const { layout } = this.router.node.topology();
     if (layout === this.layout) return;
     this.layout = layout;
-    if (this.unanswered > 0) this.hold();
+    if (this.pendingCount > 0) this.hold();
   }
 
   /** Holds future requests until all earlier ones are answered, including those that an earlier hold still holds. */
   private hold(): void {
     const held: QueuedRequest[] = [];
     this.held = held;
-    this.whenAnswered(() => this.release(held));
+    this.afterPendingRequests(() => this.release(held));
   }
 
   private release(held: readonly QueuedRequest[]): void {
@@ -219,139 +227,151 @@ export class SessionQueue {
 
   private enqueue(request: QueuedRequest): void {
     const { groupId } = request;
-    let lane = this.lanes.get(groupId);
-    if (lane === undefined) {
-      if (this.lanes.size >= LANES_MAX)
-        for (const one of this.lanes.values()) if (isIdle(one)) this.lanes.delete(one.groupId);
-      lane = new Lane(groupId);
-      this.lanes.set(groupId, lane);
+    let slotQueue = this.slotQueues.get(groupId);
+    if (slotQueue === undefined) {
+      if (this.slotQueues.size >= SLOT_QUEUES_MAX)
+        for (const other of this.slotQueues.values())
+          if (isIdle(other)) this.slotQueues.delete(other.groupId);
+      slotQueue = new SlotQueue(groupId);
+      this.slotQueues.set(groupId, slotQueue);
     }
-    request.enter('queued');
-    request.lane = lane;
+    request.transitionTo('queued');
+    request.slotQueue = slotQueue;
     request.sequence = ++this.sequence;
-    request.followed = this.router.tracer?.followSlotRequest(groupId);
-    lane.queue.push(request);
-    this.advance(lane);
+    request.trace = this.router.tracer?.traceSlotRequest(groupId);
+    slotQueue.requests.push(request);
+    this.advance(slotQueue);
   }
 
-  private advance(lane: Lane): void {
-    this.sendQueued(lane);
-    if (lane.inFlight === 0 && lane.moved.length > 0) this.followKeys(lane);
+  private advance(slotQueue: SlotQueue): void {
+    this.sendQueued(slotQueue);
+    if (slotQueue.inFlight === 0 && slotQueue.moved.length > 0) this.rerouteMoved(slotQueue);
   }
 
-  private sendQueued(lane: Lane): void {
-    for (let next = lane.queue[0]; next?.state === 'queued'; next = lane.queue[0]) {
-      if (isBehindMoved(lane, next)) return;
-      const leader = this.targetOf(next);
-      if (leader === undefined) return this.waitForLeader(lane);
-      if (lane.inFlight > 0 && !same(leader, lane.target)) return;
-      lane.queue.shift();
-      this.send(lane, next, leader);
+  private sendQueued(slotQueue: SlotQueue): void {
+    for (let next = slotQueue.requests[0]; next?.state === 'queued'; next = slotQueue.requests[0]) {
+      if (isBehindMoved(slotQueue, next)) return;
+      const leader = this.chooseTarget(next);
+      if (leader === undefined) return this.waitForLeader(slotQueue);
+      if (slotQueue.inFlight > 0 && !isSameLeadership(leader, slotQueue.target)) return;
+      slotQueue.requests.shift();
+      this.send(slotQueue, next, leader);
     }
   }
 
   /** Where to send the request. Term 0 addresses this node's own replica, leader or not: a read marked `here` goes there first. */
-  private targetOf({ groupId, here }: QueuedRequest): Leadership | undefined {
+  private chooseTarget({ groupId, allowFollowerRead }: QueuedRequest): Leadership | undefined {
     const { leaders, local, node } = this.router;
-    const leader = leaders.of(groupId);
-    const triesOwn = here && leader?.nodeId !== node.nodeId && local.leadership(groupId).nodeId !== 0;
-    return triesOwn ? { nodeId: node.nodeId, term: 0 } : leader;
+    const leader = leaders.get(groupId);
+    const tryLocalReplica =
+      allowFollowerRead && leader?.nodeId !== node.nodeId && local.leadership(groupId).nodeId !== 0;
+    return tryLocalReplica ? { nodeId: node.nodeId, term: 0 } : leader;
   }
 
-  private send(lane: Lane, request: QueuedRequest, leader: Leadership): void {
+  private send(slotQueue: SlotQueue, request: QueuedRequest, leader: Leadership): void {
     const { env, settings, node, local, forwarder } = this.router;
-    request.enter('sent');
+    request.transitionTo('sent');
     request.leader = leader;
     request.epoch = node.topology().epoch;
     request.deadlineMs = env.monotonicMs() + settings.requestTimeoutMs;
-    lane.target = leader;
-    lane.inFlight++;
-    if (leader.nodeId === node.nodeId) local.execute(lane.groupId, request, leader.term);
-    else forwarder.send(leader.nodeId, lane.groupId, leader.term, request);
+    slotQueue.target = leader;
+    slotQueue.inFlight++;
+    if (leader.nodeId === node.nodeId) local.execute(slotQueue.groupId, request, leader.term);
+    else forwarder.send(leader.nodeId, slotQueue.groupId, leader.term, request);
   }
 
   /** Ends an attempt at a local replica. A refusal gets the leader that this replica knows and its range, as a peer's refusal would. */
-  endedHere(request: QueuedRequest, outcome: Outcome<Reply>): void {
-    if (outcome.kind !== 'refused') return this.ended(request, outcome);
+  onLocalOutcome(request: QueuedRequest, outcome: Outcome<Reply>): void {
+    if (outcome.kind !== 'refused') return this.onAttemptOutcome(request, outcome);
     const { local } = this.router;
-    const range = outcome.why === 'moved' ? local.rangeOf(request.groupId) : undefined;
-    this.ended(request, { ...outcome, leader: local.leadership(request.groupId), range });
+    const range = outcome.reason === 'moved' ? local.rangeOf(request.groupId) : undefined;
+    this.onAttemptOutcome(request, { ...outcome, leader: local.leadership(request.groupId), range });
   }
 
   /** Ends an attempt: the request is answered, waits for a retry, or has moved. */
-  ended(request: QueuedRequest, outcome: ForwardOutcome): void {
-    const { lane, state, sequence } = request;
-    invariant(state === 'sent' && lane !== undefined, 'an attempt ended twice', { state, sequence });
+  onAttemptOutcome(request: QueuedRequest, outcome: ForwardOutcome): void {
+    const { slotQueue, state, sequence } = request;
+    invariant(state === 'sent' && slotQueue !== undefined, 'an attempt ended twice', { state, sequence });
     // News of a leader may wake this very lane. The request still counts as in flight then, so that no later one can overtake it.
-    if (outcome.kind !== 'done') this.reportLeader(request, outcome);
-    lane.inFlight--;
-    if (request.here) {
+    if (outcome.kind !== 'done') this.updateLeaderCache(request, outcome);
+    slotQueue.inFlight--;
+    if (request.allowFollowerRead) {
       // A retry goes to the leader, with a fresh no-leader timeout: time spent at the local replica doesn't count.
-      request.here = false;
-      request.noLeaderAtMs = undefined;
+      request.allowFollowerRead = false;
+      request.noLeaderDeadlineMs = undefined;
     }
-    const isMoved = outcome.kind === 'refused' && outcome.why === 'moved';
+    const isMoved = outcome.kind === 'refused' && outcome.reason === 'moved';
     if (isMoved && outcome.range)
       this.router.node.rangeReported(request.groupId, outcome.range, request.epoch);
-    if (isMoved && followsKeys(request)) markMoved(lane, request);
-    else if (this.mayRetry(request, outcome)) markRetry(lane, request);
-    else if (outcome.kind !== 'refused') noteRun(lane, request);
+    if (isMoved && isReroutable(request)) markMoved(slotQueue, request);
+    else if (this.mayRetry(request, outcome)) markRetry(slotQueue, request);
+    else if (outcome.kind !== 'refused') recordExecuted(slotQueue, request);
     const isFinal = request.state === 'sent';
-    const tooLate = lane.inFlight === 0 && lane.queue[0]?.state === 'retry' ? queueRetries(lane) : [];
-    if (isFinal) this.answer(request, finalOutcome(request, outcome));
-    for (const one of tooLate) this.answer(one, NO_LEADER);
-    this.advance(lane);
+    const overtakenRequests =
+      slotQueue.inFlight === 0 && slotQueue.requests[0]?.state === 'retry' ? queueRetries(slotQueue) : [];
+    if (isFinal) this.complete(request, finalOutcome(request, outcome));
+    for (const other of overtakenRequests) this.complete(other, NO_LEADER);
+    this.advance(slotQueue);
   }
 
   /** Tells the node what the outcome says about the leader that the request was sent to. */
-  private reportLeader({ groupId, leader }: QueuedRequest, outcome: ForwardOutcome): void {
+  private updateLeaderCache({ groupId, leader }: QueuedRequest, outcome: ForwardOutcome): void {
     const { leaders } = this.router;
-    if (outcome.kind === 'unknown') leaders.doubt(groupId, leader);
-    if (outcome.kind !== 'refused' || outcome.why !== 'notLeader') return;
-    leaders.doubt(groupId, leader);
-    if (outcome.leader !== undefined && !same(outcome.leader, leader)) leaders.learn(groupId, outcome.leader);
+    if (outcome.kind === 'unknown') leaders.invalidate(groupId, leader);
+    if (outcome.kind !== 'refused' || outcome.reason !== 'notLeader') return;
+    leaders.invalidate(groupId, leader);
+    if (outcome.leader !== undefined && !isSameLeadership(outcome.leader, leader))
+      leaders.update(groupId, outcome.leader);
   }
 
   private mayRetry(request: QueuedRequest, outcome: ForwardOutcome): boolean {
     if (outcome.kind === 'done') return false;
     const nowMs = this.router.env.monotonicMs();
-    if (outcome.kind === 'refused') return outcome.why === 'notLeader' && this.noLeaderAtMs(request) > nowMs;
+    if (outcome.kind === 'refused')
+      return outcome.reason === 'notLeader' && this.noLeaderDeadline(request) > nowMs;
     request.retryUntilMs ??= nowMs + this.router.settings.requestTimeoutMs;
     return request.kind === 'read' && request.retryUntilMs > nowMs;
   }
 
   /** Waits for a leader, and refuses what has waited too long. If the group no longer exists, all its keys have moved. */
-  private waitForLeader(lane: Lane): void {
+  private waitForLeader(slotQueue: SlotQueue): void {
     const { env, leaders } = this.router;
-    const { groupId } = lane;
-    if (this.router.isGone(groupId)) {
-      for (const request of lane.queue.splice(0)) markMoved(lane, request);
+    const { groupId } = slotQueue;
+    if (this.router.isGroupGone(groupId)) {
+      for (const request of slotQueue.requests.splice(0)) markMoved(slotQueue, request);
       return;
     }
-    if (lane.leaderTimer !== undefined) return;
-    const woken = (): void => {
-      lane.leaderTimer?.cancel();
-      lane.leaderTimer = undefined;
-      this.advance(lane);
+    if (slotQueue.leaderTimer !== undefined) return;
+    const onLeaderKnown = (): void => {
+      slotQueue.leaderTimer?.cancel();
+      slotQueue.leaderTimer = undefined;
+      this.advance(slotQueue);
     };
-    leaders.whenKnown(groupId, woken);
-    const firstMs = lane.queue.reduce((first, one) => Math.min(first, this.noLeaderAtMs(one)), Infinity);
-    lane.leaderTimer = env.after(Math.max(0, Math.min(GONE_CHECK_MS, firstMs - env.monotonicMs())), () => {
-      leaders.stopWaiting(groupId, woken);
-      lane.leaderTimer = undefined;
-      const nowMs = env.monotonicMs();
-      const isLate = (one: QueuedRequest) => one.state === 'queued' && this.noLeaderAtMs(one) <= nowMs;
-      for (const request of takeFromQueue(lane, isLate)) this.answer(request, NO_LEADER);
-      this.advance(lane);
-    });
+    leaders.whenKnown(groupId, onLeaderKnown);
+    const earliestDeadlineMs = slotQueue.requests.reduce(
+      (first, other) => Math.min(first, this.noLeaderDeadline(other)),
+      Infinity,
+    );
+    slotQueue.leaderTimer = env.after(
+      Math.max(0, Math.min(GROUP_EXISTS_CHECK_MS, earliestDeadlineMs - env.monotonicMs())),
+      () => {
+        leaders.stopWaiting(groupId, onLeaderKnown);
+        slotQueue.leaderTimer = undefined;
+        const nowMs = env.monotonicMs();
+        const hasTimedOut = (other: QueuedRequest) =>
+          other.state === 'queued' && this.noLeaderDeadline(other) <= nowMs;
+        for (const request of takeFromQueue(slotQueue, hasTimedOut)) this.complete(request, NO_LEADER);
+        this.advance(slotQueue);
+      },
+    );
   }
 
   /** When the request gives up finding a leader. The first call starts that timeout. */
-  private noLeaderAtMs(request: QueuedRequest): number {
+  private noLeaderDeadline(request: QueuedRequest): number {
     const { env, settings } = this.router;
-    request.noLeaderAtMs ??=
+    request.noLeaderDeadlineMs ??=
       env.monotonicMs() + Math.min(settings.noLeaderTimeoutMs, settings.requestTimeoutMs);
-    return request.noLeaderAtMs;
+    return request.noLeaderDeadlineMs;
   }
 
   // --- moved, rerouting, rerouted: after a split or merge --------------------------------------------------
@@ -360,30 +380,31 @@ export class SessionQueue {
    * Takes the moved requests out of their lane, in order, with the queued commands behind them, whose keys may have moved too. Does nothing while
    * an older request is still queued for this group.
    */
-  private followKeys(lane: Lane): void {
-    invariant(lane.queue[0]?.state !== 'retry', 'moved requests would pass a retry', {
-      groupId: lane.groupId,
+  private rerouteMoved(slotQueue: SlotQueue): void {
+    invariant(slotQueue.requests[0]?.state !== 'retry', 'moved requests would pass a retry', {
+      groupId: slotQueue.groupId,
     });
-    if (lane.queue[0] !== undefined && !isBehindMoved(lane, lane.queue[0])) return;
-    const all = [...lane.moved.splice(0), ...takeFromQueue(lane, followsKeys)];
-    const tooLate = overtaken(all, lane.ranSinceMoved.splice(0));
+    if (slotQueue.requests[0] !== undefined && !isBehindMoved(slotQueue, slotQueue.requests[0])) return;
+    const all = [...slotQueue.moved.splice(0), ...takeFromQueue(slotQueue, isReroutable)];
+    const overtakenRequests = findOvertaken(all, slotQueue.executedSinceMoved.splice(0));
     // Their stand-ins are new requests, so the session's later ones must wait for them.
     this.hold();
     for (const request of all.sort(bySequence)) {
-      if (tooLate.has(request) || isOvertaken(request, lane.ranBeforeMoved)) this.answer(request, NO_LEADER);
-      else if (!followsKeys(request)) this.answer(request, MOVED);
+      if (overtakenRequests.has(request) || isOvertaken(request, slotQueue.executedBeforeMoved))
+        this.complete(request, NO_LEADER);
+      else if (!isReroutable(request)) this.complete(request, MOVED);
       else this.queueRerouting(request);
     }
-    this.sendQueued(lane);
+    this.sendQueued(slotQueue);
   }
 
   private queueRerouting(request: QueuedRequest): void {
     const { rerouting } = this;
-    request.enter('rerouting');
-    if (request.isStandIn) {
+    request.transitionTo('rerouting');
+    if (request.isReplacement) {
       // A stand-in that moved again goes before the newer requests that moved once. If it stayed in `standIns`, it could deadlock with a unit.
-      this.standIns--;
-      rerouting.splice(rerouting.filter(({ isStandIn }) => isStandIn).length, 0, request);
+      this.replacementCount--;
+      rerouting.splice(rerouting.filter(({ isReplacement }) => isReplacement).length, 0, request);
     } else rerouting.push(request);
     this.reroute();
   }
@@ -394,18 +415,18 @@ export class SessionQueue {
     this.isReroutingBusy = true;
     for (let isFirst = true; this.rerouting.length > 0; isFirst = false) {
       const request = this.rerouting[0]!;
-      const route = newRoute(this.router, request.source, hasPaused && isFirst);
+      const route = findNewRoute(this.router, request.source, hasPaused && isFirst);
       if (route === undefined)
         return void this.router.env.after(REROUTE_PAUSE_MS, () => this.resumeRerouting(true));
-      const { isUnit } = route;
-      if (isUnit && this.standIns > 0) break;
+      const { isDistTxn } = route;
+      if (isDistTxn && this.replacementCount > 0) break;
       this.rerouting.shift();
-      request.enter('rerouted');
+      request.transitionTo('rerouted');
       route.send((outcome) => {
-        this.answer(request, outcome);
-        if (isUnit) this.resumeRerouting(false);
+        this.complete(request, outcome);
+        if (isDistTxn) this.resumeRerouting(false);
       });
-      if (isUnit) return;
+      if (isDistTxn) return;
     }
     this.isReroutingBusy = false;
   }
@@ -417,61 +438,64 @@ export class SessionQueue {
 
   // --- answered --------------------------------------------------------------------------------------------
 
-  private answer(request: QueuedRequest, outcome: RouteOutcome): void {
+  private complete(request: QueuedRequest, outcome: RouteOutcome): void {
     const wasRerouted = request.state === 'rerouted';
-    request.enter('answered');
+    request.transitionTo('answered');
     // A rerouted write is in another group's log, and its stand-in has recorded that position.
-    if (outcome.kind === 'done' && outcome.at !== undefined && !wasRerouted)
-      this.wrote(request.groupId, outcome.at);
-    request.followed?.ended(outcome.kind);
+    if (outcome.kind === 'done' && outcome.logPosition !== undefined && !wasRerouted)
+      this.recordWrite(request.groupId, outcome.logPosition);
+    request.trace?.ended(outcome.kind);
     request.source.done(outcome, request.leader);
-    if (request.isStandIn && !wasRerouted && --this.standIns === 0) this.reroute();
-    this.passBarriers(request.arrival);
+    if (request.isReplacement && !wasRerouted && --this.replacementCount === 0) this.reroute();
+    this.releaseBarriers(request.arrival);
   }
 
-  private wrote(groupId: number, at: LogPlace): void {
+  private recordWrite(groupId: number, at: LogPosition): void {
     this.writes.set(groupId, at);
     if (this.writes.size > HASH_SLOTS) this.writes.delete(this.writes.keys().next().value!);
   }
 
   /** Counts the answer to the request of this number, and runs the barriers that have waited for nothing else. */
-  private passBarriers(arrival: number): void {
-    const { barriers, standIns } = this;
-    const unanswered = --this.unanswered;
-    invariant(unanswered >= 0 && standIns >= 0, 'more answers than requests', { unanswered, standIns });
+  private releaseBarriers(arrival: number): void {
+    const { barriers, replacementCount } = this;
+    const pendingCount = --this.pendingCount;
+    invariant(pendingCount >= 0 && replacementCount >= 0, 'more answers than requests', {
+      unanswered: pendingCount,
+      standIns: replacementCount,
+    });
     if (barriers.length === 0) return;
     for (const barrier of barriers) {
-      if (arrival <= barrier.upTo) barrier.left--;
-      invariant(barrier.left >= 0, 'a barrier got more answers than it waits for', {
+      if (arrival <= barrier.upTo) barrier.remaining--;
+      invariant(barrier.remaining >= 0, 'a barrier got more answers than it waits for', {
         arrival,
         upTo: barrier.upTo,
       });
     }
-    while (barriers[0]?.left === 0) barriers.shift()!.run();
+    while (barriers[0]?.remaining === 0) barriers.shift()!.run();
   }
 }
 
 /** A local slot or the forwarder receives this very object, and retries reuse it, so only one attempt may be in flight at a time. */
 class QueuedRequest implements ForwardedRequest {
-  state: State = 'held';
-  lane: Lane | undefined;
+  state: RequestState = 'held';
+  slotQueue: SlotQueue | undefined;
   /** Its place in the session's order; 0 while it is held. */
   sequence = 0;
   readonly kind: 'read' | 'write';
-  here: boolean;
-  readonly group: Payload;
-  readonly waits: number | undefined;
-  readonly meant: Interval | undefined;
-  followed: FollowedRequest | undefined;
+  allowFollowerRead: boolean;
+  readonly body: Payload;
+  readonly blockingPart: number | undefined;
+  readonly expectedRange: Interval | undefined;
+  trace: SlotRequestTrace | undefined;
   /** Whether it was made to take a rerouted command, or a part of one, to its new slot. */
-  readonly isStandIn: boolean;
+  readonly isReplacement: boolean;
   /** The leader that it was last sent to. */
   leader = NOT_SENT;
   /** The epoch of this node's topology at that time. */
   epoch = 0;
   deadlineMs = Number.POSITIVE_INFINITY;
   /** When to give up finding a leader; undefined until a leader is first missing or refuses. */
-  noLeaderAtMs: number | undefined;
+  noLeaderDeadlineMs: number | undefined;
   /** A read whose reply was lost is retried until this time. */
   retryUntilMs: number | undefined;
 
@@ -480,20 +504,20 @@ class QueuedRequest implements ForwardedRequest {
     readonly groupId: number,
     readonly arrival: number,
     readonly session: string,
-    readonly reader: number | undefined,
+    readonly trackingNodeId: number | undefined,
     readonly source: RouteRequest,
   ) {
     this.kind = source.kind;
-    this.here = source.here;
-    this.group = source.group;
-    this.waits = source.waits;
-    this.meant = source.meant;
-    this.isStandIn = source.command?.untilMs !== undefined;
+    this.allowFollowerRead = source.allowFollowerRead;
+    this.body = source.body;
+    this.blockingPart = source.waits;
+    this.expectedRange = source.expectedRange;
+    this.isReplacement = source.command?.rerouteDeadlineMs !== undefined;
   }
 
-  enter(next: State): void {
+  transitionTo(next: RequestState): void {
     const { state, groupId, sequence } = this;
-    invariant(mayEnter(next, state), 'a request changed its state out of turn', {
+    invariant(isValidTransition(next, state), 'a request changed its state out of turn', {
       state,
       next,
       groupId,
@@ -504,75 +528,78 @@ class QueuedRequest implements ForwardedRequest {
 
   /** Called by a slot of this node. */
   done(outcome: Outcome<Reply>): void {
-    this.queue.endedHere(this, outcome);
+    this.queue.onLocalOutcome(this, outcome);
   }
 
-  forwardingEnded(outcome: ForwardOutcome): void {
-    this.queue.ended(this, outcome);
+  onForwardOutcome(outcome: ForwardOutcome): void {
+    this.queue.onAttemptOutcome(this, outcome);
   }
 }
 
 /** A session's requests to one group. */
-class Lane {
+class SlotQueue {
   /** Requests in state `retry`, then those in state `queued`. */
-  queue: QueuedRequest[] = [];
+  requests: QueuedRequest[] = [];
   /** Number of requests in state `sent`. All of them went to `target`. */
   inFlight = 0;
   target: Leadership | undefined;
   readonly moved: QueuedRequest[] = [];
   /** Sequence numbers of the newest read and write that ran, or may have. */
-  readonly ran: Newest = { ...NONE };
+  readonly executed: LatestSequences = { ...NO_SEQUENCES };
   /** `ran` as it was when the first of `moved` came back, and the requests that ran since. */
-  ranBeforeMoved = NONE;
-  readonly ranSinceMoved: QueuedRequest[] = [];
+  executedBeforeMoved = NO_SEQUENCES;
+  readonly executedSinceMoved: QueuedRequest[] = [];
   /** Set while the lane waits for a leader. */
   leaderTimer: Timer | undefined;
 
   constructor(readonly groupId: number) {}
 }
 
-function isIdle({ queue, inFlight, moved }: Lane): boolean {
-  return queue.length === 0 && inFlight === 0 && moved.length === 0;
+function isIdle({ requests, inFlight, moved }: SlotQueue): boolean {
+  return requests.length === 0 && inFlight === 0 && moved.length === 0;
 }
 
-function followsKeys({ source }: QueuedRequest): boolean {
-  return source.command !== undefined || source.asUnit !== undefined;
+function isReroutable({ source }: QueuedRequest): boolean {
+  return source.command !== undefined || source.retryAsDistTxn !== undefined;
 }
 
 /** Whether an earlier request has moved. This one must then wait: it may need the same keys, wherever they are now. */
-function isBehindMoved({ moved }: Lane, { sequence }: QueuedRequest): boolean {
-  return moved.length > 0 && moved.some((one) => one.sequence < sequence);
+function isBehindMoved({ moved }: SlotQueue, { sequence }: QueuedRequest): boolean {
+  return moved.length > 0 && moved.some((other) => other.sequence < sequence);
 }
 
-function markMoved(lane: Lane, request: QueuedRequest): void {
-  request.enter('moved');
-  if (lane.moved.length === 0) lane.ranBeforeMoved = { ...lane.ran };
-  lane.moved.push(request);
+function markMoved(slotQueue: SlotQueue, request: QueuedRequest): void {
+  request.transitionTo('moved');
+  if (slotQueue.moved.length === 0) slotQueue.executedBeforeMoved = { ...slotQueue.executed };
+  slotQueue.moved.push(request);
 }
 
-function markRetry(lane: Lane, request: QueuedRequest): void {
-  request.enter('retry');
-  lane.queue.unshift(request);
+function markRetry(slotQueue: SlotQueue, request: QueuedRequest): void {
+  request.transitionTo('retry');
+  slotQueue.requests.unshift(request);
 }
 
-function noteRun(lane: Lane, request: QueuedRequest): void {
-  lane.ran[request.kind] = Math.max(lane.ran[request.kind], request.sequence);
-  if (lane.moved.length > 0) lane.ranSinceMoved.push(request);
+function recordExecuted(slotQueue: SlotQueue, request: QueuedRequest): void {
+  slotQueue.executed[request.kind] = Math.max(slotQueue.executed[request.kind], request.sequence);
+  if (slotQueue.moved.length > 0) slotQueue.executedSinceMoved.push(request);
 }
 
 /** Queues the retries in their original order, before all newer requests. Returns those that were overtaken and must be refused instead. */
-function queueRetries(lane: Lane): readonly QueuedRequest[] {
-  const retries = takeFromQueue(lane, ({ state }) => state === 'retry').sort(bySequence);
-  const inOrder = retries.filter((request) => !isOvertaken(request, lane.ran));
-  for (const request of inOrder) request.enter('queued');
-  lane.queue = [...inOrder, ...lane.queue];
+function queueRetries(slotQueue: SlotQueue): readonly QueuedRequest[] {
+  const retries = takeFromQueue(slotQueue, ({ state }) => state === 'retry').sort(bySequence);
+  const inOrder = retries.filter((request) => !isOvertaken(request, slotQueue.executed));
+  for (const request of inOrder) request.transitionTo('queued');
+  slotQueue.requests = [...inOrder, ...slotQueue.requests];
   return retries.filter(({ state }) => state === 'retry');
 }
 
-function takeFromQueue(lane: Lane, isTaken: (request: QueuedRequest) => boolean): QueuedRequest[] {
-  const taken = lane.queue.filter(isTaken);
-  lane.queue = lane.queue.filter((request) => !isTaken(request));
-  return taken;
+function takeFromQueue(
+  slotQueue: SlotQueue,
+  predicate: (request: QueuedRequest) => boolean,
+): QueuedRequest[] {
+  const removed = slotQueue.requests.filter(predicate);
+  slotQueue.requests = slotQueue.requests.filter((request) => !predicate(request));
+  return removed;
 }
 
 function bySequence(a: QueuedRequest, b: QueuedRequest): number {
@@ -581,9 +608,9 @@ function bySequence(a: QueuedRequest, b: QueuedRequest): number {
 
 /** The outcome that the session sees: a final `notLeader` becomes `noLeader`, and a read of unknown outcome becomes a timeout. */
 function finalOutcome({ kind }: QueuedRequest, outcome: ForwardOutcome): RouteOutcome {
-  if (outcome.kind === 'unknown' && kind === 'read') return { kind: 'refused', why: 'timeout' };
+  if (outcome.kind === 'unknown' && kind === 'read') return { kind: 'refused', reason: 'timeout' };
   if (outcome.kind !== 'refused') return outcome;
-  return { kind: 'refused', why: outcome.why === 'notLeader' ? 'noLeader' : outcome.why };
+  return { kind: 'refused', reason: outcome.reason === 'notLeader' ? 'noLeader' : outcome.reason };
 }
 
 // Sends one request to a group's slot, and returns its outcome as a promise.
@@ -592,8 +619,10 @@ export function sendToSlot(
   queue: Pick<SessionQueue, 'execute'>,
   groupId: number,
   kind: 'read' | 'write',
-  group: Payload,
-  meant?: RouteRequest['meant'],
+  body: Payload,
+  expectedRange?: RouteRequest['expectedRange'],
 ): Promise<RouteOutcome> {
-  return new Promise((done) => queue.execute(groupId, { kind, here: false, group, meant, done }));
+  return new Promise((done) =>
+    queue.execute(groupId, { kind, allowFollowerRead: false, body, expectedRange, done }),
+  );
 }

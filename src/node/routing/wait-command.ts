@@ -7,28 +7,28 @@
  */
 
 import type { Env } from '../../runtime/env.js';
-import type { LogPlace } from '../../slot/apply/applier.js';
-import type { AckAnswer } from '../../slot/requests/wait-acks.js';
+import type { LogPosition } from '../../slot/apply/applier.js';
+import type { AckReply } from '../../slot/requests/wait-acks.js';
 import { minOf } from '../../util/lists.js';
 import type { Forwarder, Leadership, LocalSlots } from './forwarder.js';
-import type { Leaders } from './leader-cache.js';
+import type { LeaderCache } from './leader-cache.js';
 
-export interface WaitsParts {
+export interface WaitDeps {
   readonly env: Env;
   readonly nodeId: number;
   readonly local: LocalSlots;
   readonly forwarder: Forwarder;
-  readonly leaders: Leaders;
+  readonly leaders: LeaderCache;
   /** Whether the group no longer exists, because another one has taken over its keys. */
-  isGone(groupId: number): boolean;
+  isGroupGone(groupId: number): boolean;
 }
 
-export interface WaitGoal {
+export interface WaitOptions {
   readonly needed: number;
   /** Infinity: wait until enough members have the writes, or the connection closes. */
   readonly timeoutMs: number;
   /** Whether the client's connection has closed. */
-  isGone(): boolean;
+  isClientClosed(): boolean;
 }
 
 const ROUND_MS = 1000;
@@ -36,66 +36,66 @@ const ROUND_MS = 1000;
 const RETRY_MS = 50;
 
 /** Resolves to the lowest count over all groups, once it is enough, a write is lost, or the time is over. */
-export function countAcks(
-  parts: WaitsParts,
-  writes: ReadonlyMap<number, LogPlace>,
-  desired: WaitGoal,
+export function waitForAcks(
+  deps: WaitDeps,
+  writes: ReadonlyMap<number, LogPosition>,
+  options: WaitOptions,
 ): Promise<number> {
-  return new Wait(parts, writes, desired).run();
+  return new AckWait(deps, writes, options).run();
 }
 
-class Wait {
+class AckWait {
   private readonly counts = new Map<number, number>();
   private readonly deadlineMs: number;
-  private readonly whenLost: (() => void)[] = [];
-  private over = false;
+  private readonly onWriteLost: (() => void)[] = [];
+  private isDone = false;
 
   constructor(
-    private readonly parts: WaitsParts,
-    private readonly writes: ReadonlyMap<number, LogPlace>,
-    private readonly desired: WaitGoal,
+    private readonly deps: WaitDeps,
+    private readonly writes: ReadonlyMap<number, LogPosition>,
+    private readonly options: WaitOptions,
   ) {
     // WAIT 0 only reports the current count, so one round is enough.
-    const timeoutMs = desired.needed > 0 ? desired.timeoutMs : Math.min(desired.timeoutMs, ROUND_MS);
-    this.deadlineMs = parts.env.monotonicMs() + timeoutMs;
+    const timeoutMs = options.needed > 0 ? options.timeoutMs : Math.min(options.timeoutMs, ROUND_MS);
+    this.deadlineMs = deps.env.monotonicMs() + timeoutMs;
   }
 
   async run(): Promise<number> {
-    const all = Promise.all([...this.writes].map(([groupId, at]) => this.follow(groupId, at)));
-    await Promise.race([all, new Promise<void>((resolve) => this.whenLost.push(resolve))]);
-    this.over = true;
+    const all = Promise.all([...this.writes].map(([groupId, at]) => this.pollGroup(groupId, at)));
+    await Promise.race([all, new Promise<void>((resolve) => this.onWriteLost.push(resolve))]);
+    this.isDone = true;
     return minOf([...this.writes.keys()].map((groupId) => this.counts.get(groupId) ?? 0));
   }
 
-  private async follow(groupId: number, at: LogPlace): Promise<void> {
-    while (!this.over) {
+  private async pollGroup(groupId: number, at: LogPosition): Promise<void> {
+    while (!this.isDone) {
       // The group was merged away, and its members had its whole log before that.
-      if (this.parts.isGone(groupId)) return void this.counts.set(groupId, this.desired.needed);
-      const leader = this.parts.leaders.of(groupId);
-      const answer = leader === undefined ? REFUSED : await this.ask(leader, groupId, at);
-      if (answer.kind === 'acks') {
-        this.counts.set(groupId, answer.count);
-        if (answer.lost) for (const resolve of this.whenLost) resolve();
-        if (answer.lost || answer.count >= this.desired.needed) return;
-      } else if (leader !== undefined) this.parts.leaders.doubt(groupId, leader);
-      if (this.desired.isGone() || this.remainingMs() <= 0) return;
-      if (answer.kind === 'refused') await this.leaderKnown(groupId);
+      if (this.deps.isGroupGone(groupId)) return void this.counts.set(groupId, this.options.needed);
+      const leader = this.deps.leaders.get(groupId);
+      const result = leader === undefined ? REJECTED : await this.queryLeader(leader, groupId, at);
+      if (result.kind === 'acks') {
+        this.counts.set(groupId, result.count);
+        if (result.lost) for (const resolve of this.onWriteLost) resolve();
+        if (result.lost || result.count >= this.options.needed) return;
+      } else if (leader !== undefined) this.deps.leaders.invalidate(groupId, leader);
+      if (this.options.isClientClosed() || this.remainingMs() <= 0) return;
+      if (result.kind === 'refused') await this.waitForLeader(groupId);
     }
   }
 
-  private ask(leader: Leadership, groupId: number, { index, term }: LogPlace): Promise<AckAnswer> {
-    const { env, nodeId, local, forwarder } = this.parts;
+  private queryLeader(leader: Leadership, groupId: number, { index, term }: LogPosition): Promise<AckReply> {
+    const { env, nodeId, local, forwarder } = this.deps;
     const deadlineMs = env.monotonicMs() + Math.min(ROUND_MS, this.remainingMs());
-    return new Promise((answer) => {
-      const question = { index, term, needed: this.desired.needed, deadlineMs, answer };
-      if (leader.nodeId === nodeId) local.askAcks(groupId, question);
-      else forwarder.askAcks(leader.nodeId, groupId, question);
+    return new Promise((resolve) => {
+      const query = { index, term, needed: this.options.needed, deadlineMs, reply: resolve };
+      if (leader.nodeId === nodeId) local.queryAcks(groupId, query);
+      else forwarder.queryAcks(leader.nodeId, groupId, query);
     });
   }
 
   /** Resolves when a leader is known, or after RETRY_MS. */
-  private async leaderKnown(groupId: number): Promise<void> {
-    const { env, leaders } = this.parts;
+  private async waitForLeader(groupId: number): Promise<void> {
+    const { env, leaders } = this.deps;
     await new Promise<void>((resolve) => {
       leaders.whenKnown(groupId, resolve);
       env.after(Math.min(RETRY_MS, this.remainingMs()), () => {
@@ -106,8 +106,8 @@ class Wait {
   }
 
   private remainingMs(): number {
-    return Math.max(0, this.deadlineMs - this.parts.env.monotonicMs());
+    return Math.max(0, this.deadlineMs - this.deps.env.monotonicMs());
   }
 }
 
-const REFUSED: AckAnswer = { kind: 'refused' };
+const REJECTED: AckReply = { kind: 'refused' };

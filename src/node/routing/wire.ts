@@ -28,18 +28,18 @@
 import { FOREIGN_KEYS, FUNCTION_NOT_FOUND, NO_SCRIPT } from '../../commands/core/errors.js';
 import type { MemberId } from '../../raft/message.js';
 import { type ErrorKind, error, type Reply } from '../../resp/reply.js';
-import type { LogPlace } from '../../slot/apply/applier.js';
+import type { LogPosition } from '../../slot/apply/applier.js';
 import { decodeArgv, decodeList, encodeArgv } from '../../slot/model/list-codec.js';
 import { decodeInterval, encodeInterval, type Interval } from '../../slot/model/position.js';
-import type { RefusalReason } from '../../slot/requests/request.js';
+import type { RejectionReason } from '../../slot/requests/request.js';
 import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
 import { CONTEXT_BYTES } from '../stats/tracer.js';
 import { decodePayload, encodePayload, isAtomic, type Payload } from './payload.js';
 
 const VERSION = 1;
 /** The forms of an `execute`, and the flags added to them for a trace and for an interval. */
-const [LONE, ATOMIC, IN_PARTS, WAITING, TRACED, MEANT] = [0, 1, 2, 3, 16, 32] as const;
-const REASONS: readonly RefusalReason[] = [
+const [PIPELINED, ATOMIC, MULTIPART, BLOCKING, HAS_TRACE, HAS_RANGE] = [0, 1, 2, 3, 16, 32] as const;
+const REASONS: readonly RejectionReason[] = [
   'notLeader',
   'busy',
   'tooLarge',
@@ -59,13 +59,13 @@ export type WireRequest =
       readonly remainingMs: number;
       readonly session: string;
       readonly access: 'read' | 'write';
-      readonly group: Payload;
+      readonly body: Payload;
       /** The sender accepts a reply in parts. A version without parts reads this form as an ordinary lone command. */
-      readonly takesParts?: true;
+      readonly acceptsMultipartReply?: true;
       /** Set for a blocking command: the number of this part of the client's call. */
       readonly waits?: number | undefined;
       /** Set for a table that has been split (slot/requests/request.ts). */
-      readonly meant?: Interval | undefined;
+      readonly expectedRange?: Interval | undefined;
       readonly trace?: Buffer | undefined;
     }
   | {
@@ -98,14 +98,14 @@ export type WireReply =
       readonly kind: 'done';
       readonly requestId: number;
       readonly replies: readonly Buffer[];
-      readonly at?: LogPlace;
+      readonly at?: LogPosition;
     }
   | { readonly kind: 'part'; readonly requestId: number; readonly bytes: Buffer }
   | { readonly kind: 'acks'; readonly requestId: number; readonly count: number; readonly lost: boolean }
   | {
       readonly kind: 'refused';
       readonly requestId: number;
-      readonly why: RefusalReason;
+      readonly reason: RejectionReason;
       readonly leaderNodeId: number;
       readonly term: number;
       readonly range?: Interval | undefined;
@@ -127,15 +127,15 @@ export type WireReply =
   | {
       readonly kind: 'removalProof';
       readonly requestId: number;
-      readonly verdict: Verdict;
+      readonly verdict: RemovalVerdict;
       readonly term: number;
     };
 
 /** What a node can say of a member: see removal-proof.ts. */
-export type Verdict = 'unknown' | 'member' | 'removed';
+export type RemovalVerdict = 'unknown' | 'member' | 'removed';
 
 const REQUEST_KINDS: readonly WireRequest['kind'][] = ['execute', 'leader', 'removalProof', 'acks', 'leave'];
-const VERDICTS: readonly Verdict[] = ['unknown', 'member', 'removed'];
+const VERDICTS: readonly RemovalVerdict[] = ['unknown', 'member', 'removed'];
 
 export function encodeRequest(request: WireRequest): Buffer {
   const out = new ByteWriter(256);
@@ -151,53 +151,68 @@ export function encodeRequest(request: WireRequest): Buffer {
   }
   out.varint(request.expectedTerm).varint(remainingMs).text(request.session);
   out.u8(request.access === 'write' ? 1 : 0);
-  const commands = encodePayload(request.group);
-  out.u8(formOf(request)).varint(commands.length);
+  const commands = encodePayload(request.body);
+  out.u8(encodeForm(request)).varint(commands.length);
   for (const argv of commands) encodeArgv(out, argv);
   if (request.waits !== undefined) out.varint(request.waits);
-  if (request.meant !== undefined) encodeInterval(out, request.meant);
+  if (request.expectedRange !== undefined) encodeInterval(out, request.expectedRange);
   if (request.trace !== undefined) out.raw(request.trace);
   return out.finish();
 }
 
-function formOf({ group, takesParts, trace, waits, meant }: WireRequest & { kind: 'execute' }): number {
-  const more = (trace === undefined ? 0 : TRACED) + (meant === undefined ? 0 : MEANT);
-  if (waits !== undefined) return more + WAITING;
-  return more + (isAtomic(group) ? ATOMIC : takesParts ? IN_PARTS : LONE);
+function encodeForm({
+  body,
+  acceptsMultipartReply,
+  trace,
+  waits,
+  expectedRange,
+}: WireRequest & { kind: 'execute' }): number {
+  const flags = (trace === undefined ? 0 : HAS_TRACE) + (expectedRange === undefined ? 0 : HAS_RANGE);
+  if (waits !== undefined) return flags + BLOCKING;
+  return flags + (isAtomic(body) ? ATOMIC : acceptsMultipartReply ? MULTIPART : PIPELINED);
 }
 
 export function decodeRequest(bytes: Buffer): WireRequest {
-  const input = open(bytes);
+  const input = openMessage(bytes);
   const kind = REQUEST_KINDS[input.u8()];
   const requestId = input.varint();
   const groupId = input.varint();
   if (kind === undefined) throw new FormatError('request kind');
-  if (kind !== 'execute') return decodeQuestion(kind, requestId, groupId, input);
+  if (kind !== 'execute') return decodeQuery(kind, requestId, groupId, input);
   const expectedTerm = input.varint();
   const remainingMs = input.varint();
   const session = input.text();
   const access = input.u8() === 1 ? 'write' : 'read';
-  const forms = input.u8();
-  const form = forms % TRACED;
+  const formAndFlags = input.u8();
+  const form = formAndFlags % HAS_TRACE;
   const commands = decodeList(input, () => decodeArgv(input));
-  const waits = form === WAITING ? input.varint() : undefined;
-  const meant = forms & MEANT ? decodeInterval(input) : undefined;
-  const trace = forms & TRACED ? input.raw(CONTEXT_BYTES) : undefined;
+  const waits = form === BLOCKING ? input.varint() : undefined;
+  const expectedRange = formAndFlags & HAS_RANGE ? decodeInterval(input) : undefined;
+  const trace = formAndFlags & HAS_TRACE ? input.raw(CONTEXT_BYTES) : undefined;
   input.end();
-  const group = decodePayload(form === ATOMIC ? 'atomic' : 'lone', commands);
-  const request: Execute = { kind, requestId, groupId, expectedTerm, remainingMs, session, access, group };
-  if (form === IN_PARTS || form === WAITING) request.takesParts = true;
+  const body = decodePayload(form === ATOMIC ? 'atomic' : 'lone', commands);
+  const request: MutableExecuteRequest = {
+    kind,
+    requestId,
+    groupId,
+    expectedTerm,
+    remainingMs,
+    session,
+    access,
+    body,
+  };
+  if (form === MULTIPART || form === BLOCKING) request.acceptsMultipartReply = true;
   if (waits !== undefined) request.waits = waits;
-  if (meant !== undefined) request.meant = meant;
+  if (expectedRange !== undefined) request.expectedRange = expectedRange;
   if (trace !== undefined) request.trace = trace;
   return request;
 }
 
 /** A mutable request, filled in place: spreading it into a new object costs over a microsecond more (docs/performance.md). */
-type Execute = { -readonly [Name in keyof Executed]: Executed[Name] };
-type Executed = WireRequest & { kind: 'execute' };
+type MutableExecuteRequest = { -readonly [Name in keyof ExecuteRequest]: ExecuteRequest[Name] };
+type ExecuteRequest = WireRequest & { kind: 'execute' };
 
-function decodeQuestion(
+function decodeQuery(
   kind: 'leader' | 'removalProof' | 'acks' | 'leave',
   requestId: number,
   groupId: number,
@@ -213,10 +228,10 @@ function decodeQuestion(
     return { kind, requestId: 0, groupId, ...waiter };
   }
   if (kind === 'acks') {
-    const place = { index: input.varint(), term: input.varint() };
-    const asked = { ...place, needed: input.varint(), remainingMs: input.varint() };
+    const position = { index: input.varint(), term: input.varint() };
+    const query = { ...position, needed: input.varint(), remainingMs: input.varint() };
     input.end();
-    return { kind, requestId, groupId, ...asked };
+    return { kind, requestId, groupId, ...query };
   }
   const memberId = input.varint();
   const term = input.varint();
@@ -251,7 +266,7 @@ export function encodeReplyMessage(reply: WireReply): Buffer {
       out.varint(reply.count).u8(reply.lost ? 1 : 0);
       break;
     case 'refused':
-      out.u8(REASONS.indexOf(reply.why)).varint(reply.leaderNodeId).varint(reply.term);
+      out.u8(REASONS.indexOf(reply.reason)).varint(reply.leaderNodeId).varint(reply.term);
       if (reply.range !== undefined) encodeInterval(out, reply.range);
       break;
     case 'leader':
@@ -269,7 +284,7 @@ export function encodeReplyMessage(reply: WireReply): Buffer {
 }
 
 export function decodeReplyMessage(bytes: Buffer): WireReply {
-  const input = open(bytes);
+  const input = openMessage(bytes);
   const kind = REPLY_KINDS[input.u8()];
   const requestId = input.varint();
   switch (kind) {
@@ -283,9 +298,9 @@ export function decodeReplyMessage(bytes: Buffer): WireReply {
     case 'acks':
       return { kind, requestId, count: input.varint(), lost: input.u8() === 1 };
     case 'refused': {
-      const why = REASONS[input.u8()] ?? 'notLeader';
-      const refusal = { kind, requestId, why, leaderNodeId: input.varint(), term: input.varint() };
-      return input.remaining === 0 ? refusal : { ...refusal, range: decodeInterval(input) };
+      const reason = REASONS[input.u8()] ?? 'notLeader';
+      const rejection = { kind, requestId, reason, leaderNodeId: input.varint(), term: input.varint() };
+      return input.remaining === 0 ? rejection : { ...rejection, range: decodeInterval(input) };
     }
     case 'leader':
       return { kind, requestId, leaderNodeId: input.varint(), term: input.varint() };
@@ -306,7 +321,7 @@ export function decodeReplyMessage(bytes: Buffer): WireReply {
   }
 }
 
-function open(bytes: Buffer): ByteReader {
+function openMessage(bytes: Buffer): ByteReader {
   const input = new ByteReader(bytes);
   const version = input.u8();
   if (version !== VERSION) throw new FormatError(`forward version ${version}, known is ${VERSION}`);
@@ -316,26 +331,26 @@ function open(bytes: Buffer): ByteReader {
 // Errors that decide what the client's node does next (resp/reply.ts, ErrorKind). Between nodes an error travels as text only, because
 // release 859279b compares the text; this is the one place that restores its kind.
 
-const KINDS: ReadonlyMap<string, ErrorKind> = new Map([
+const ERROR_KINDS: ReadonlyMap<string, ErrorKind> = new Map([
   [FOREIGN_KEYS, 'foreignKeys'],
   [NO_SCRIPT, 'noScript'],
   [FUNCTION_NOT_FOUND, 'noFunction'],
 ]);
 
 /** Restores the kind of an error reply that came from another node. */
-export function recognized(reply: Reply): Reply {
-  const why = reply.kind === 'error' ? KINDS.get(reply.text) : undefined;
-  return why === undefined || reply.kind !== 'error' ? reply : error(reply.text, why);
+export function restoreErrorKind(reply: Reply): Reply {
+  const errorKind = reply.kind === 'error' ? ERROR_KINDS.get(reply.text) : undefined;
+  return errorKind === undefined || reply.kind !== 'error' ? reply : error(reply.text, errorKind);
 }
 
 // The name of a session that uses client tracking: `@`, its node's id, a colon, and its former name. Leaders of release 859279b have only this
 // name to find the node that must get invalidations, so it is used between nodes; inside a node the field `reader` carries the id.
 
-export function nameOfReader(nodeId: number, name: string): string {
+export function trackingSessionName(nodeId: number, name: string): string {
   return `@${nodeId}:${name}`;
 }
 
 /** The node id in such a name; undefined if the session doesn't use client tracking. */
-export function readerNamed(session: string): number | undefined {
+export function parseTrackingNodeId(session: string): number | undefined {
   return session.startsWith('@') ? Number.parseInt(session.slice(1), 10) : undefined;
 }

@@ -3,9 +3,9 @@ import { type Env, pause } from '../../runtime/env.js';
 import type { NodeSlot } from '../node-slot.js';
 
 /** Interval between two checks of the condition. */
-const CHECK_MS = 5;
+const POLL_INTERVAL_MS = 5;
 
-export class WhileLeading {
+export class LeadershipGuard {
   private readonly terms: readonly number[];
 
   constructor(
@@ -16,19 +16,19 @@ export class WhileLeading {
     this.terms = slots.map(({ raft }) => raft.term);
   }
 
-  get holds(): boolean {
+  get isValid(): boolean {
     return (
       !this.isClosed() && this.slots.every((slot, at) => slot.isLeader && slot.raft.term === this.terms[at])
     );
   }
 
-  /** Waits until `isSo` holds. False: the time ran out, the leadership was lost, or the node stops. */
-  async until(isSo: () => boolean, mostMs: number): Promise<boolean> {
-    const untilMs = this.env.monotonicMs() + mostMs;
-    while (this.holds && !isSo()) {
-      if (this.env.monotonicMs() >= untilMs) return false;
-      await pause(this.env, CHECK_MS);
+  /** Waits until `condition` holds. False: the time ran out, the leadership was lost, or the node stops. */
+  async waitUntil(condition: () => boolean, timeoutMs: number): Promise<boolean> {
+    const deadlineMs = this.env.monotonicMs() + timeoutMs;
+    while (this.isValid && !condition()) {
+      if (this.env.monotonicMs() >= deadlineMs) return false;
+      await pause(this.env, POLL_INTERVAL_MS);
     }
-    return this.holds;
+    return this.isValid;
   }
 }

@@ -16,153 +16,162 @@
  */
 
 import type { Checkpointer } from '../../slot/checkpoint/checkpointer.js';
-import { type StoredState, splitPointer } from '../../slot/checkpoint/stored-states.js';
-import type { PartedEngine, StatePart } from '../../slot/engine/range-mapped-engine.js';
+import { encodeSplitPointer, type StoredState } from '../../slot/checkpoint/stored-states.js';
+import type { RangeMappedEngine, RangeMapping } from '../../slot/engine/range-mapped-engine.js';
 import { internalKey, metaKey, nodeKey } from '../../slot/model/key-encoding.js';
-import { type Interval, isEmpty, overlapOf } from '../../slot/model/position.js';
+import { type Interval, intersectIntervals, isEmptyInterval } from '../../slot/model/position.js';
 import {
   EXPECTED_SOURCE,
   encodeInterval,
   encodeMergeTarget,
+  GENERATION_OFFSET,
   INTERVAL,
-  LIVES,
   MERGE_SOURCE,
   MERGE_TARGET,
   NEW_SLOT,
   type NewSlot,
 } from '../../slot/model/range-records.js';
 import { initialConfiguration } from '../../slot/model/replica-descriptor.js';
-import { loadResident } from '../../slot/state/pool/resident.js';
+import { loadResidentState } from '../../slot/state/pool/resident.js';
 import { encodeMeta, type StateMeta } from '../../slot/state/record-codec.js';
 import type { EngineWrite } from '../../storage/engine/engine.js';
 import { u32 } from '../../util/bytes.js';
 import type { NodeSlot } from '../node-slot.js';
 
-export interface HandoverParts {
-  readonly engine: PartedEngine;
+export interface ReassignRowsDeps {
+  readonly engine: RangeMappedEngine;
   readonly checkpointer: Checkpointer;
 }
 
 /** Carries out a split on this node. `newReplica`: the new slot's local replica. False: not possible yet; try again. */
-export function handOver(
-  { engine, checkpointer }: HandoverParts,
+export function applySplit(
+  { engine, checkpointer }: ReassignRowsDeps,
   slot: NodeSlot,
   newReplica: NodeSlot | undefined,
 ): Promise<boolean> {
   return checkpointer.exclusive(async () => {
-    const { newSlot, interval } = slot.state.own;
+    const { newSlot, interval } = slot.state.ownership;
     if (newSlot === undefined || interval === undefined) return true;
     // No snapshot can be installed after this check: an installation takes the checkpointer's lock too.
     const isNew = newReplica?.stored === undefined && newReplica?.status.commitIndex === 0;
-    const taker = isNew ? newReplica : undefined;
-    const parts = partsOf(engine, slot);
-    const kept = { stateId: checkpointer.newStateId(), parts: within(parts, interval) };
-    const given = { stateId: checkpointer.newStateId(), parts: within(parts, newSlot.interval) };
-    let metas: Metas | undefined;
-    await checkpointer.writeAlone(slot, slot.reshaping, (meta) => {
-      metas = metasAfter(meta, newSlot);
-      if (taker !== undefined) taker.installs.isAwaited = true;
+    const rightReplica = isNew ? newReplica : undefined;
+    const parts = statePartsOf(engine, slot);
+    const left = { stateId: checkpointer.newStateId(), parts: clipParts(parts, interval) };
+    const right = { stateId: checkpointer.newStateId(), parts: clipParts(parts, newSlot.interval) };
+    let metas: SplitMetas | undefined;
+    await checkpointer.checkpointSlotNow(slot, slot.splitMerge, (meta) => {
+      metas = splitMetas(meta, newSlot);
+      if (rightReplica !== undefined) rightReplica.installer.isSnapshotExpected = true;
       return [
-        ...engine.lay(kept.stateId, kept.parts),
-        ...engine.lay(given.stateId, given.parts),
-        ...ownRows(slot, kept.stateId, metas.kept, (name) => name !== NEW_SLOT),
-        ...ownRows(slot, given.stateId, metas.given, isOfBoth),
-        put(internalKey(given.stateId, INTERVAL), encodeInterval(newSlot.interval)),
-        put(nodeKey('state', slot.replicaId), u32(kept.stateId)),
-        taker === undefined
-          ? put(nodeKey('garbage', given.stateId), NOTHING)
-          : put(nodeKey('state', taker.replicaId), splitPointer(given.stateId)),
-        ...withoutOwnRows(slot, meta),
+        ...engine.setMappings(left.stateId, left.parts),
+        ...engine.setMappings(right.stateId, right.parts),
+        ...putStateRows(slot, left.stateId, metas.left, (name) => name !== NEW_SLOT),
+        ...putStateRows(slot, right.stateId, metas.right, isCopiedToBothHalves),
+        put(internalKey(right.stateId, INTERVAL), encodeInterval(newSlot.interval)),
+        put(nodeKey('state', slot.replicaId), u32(left.stateId)),
+        rightReplica === undefined
+          ? put(nodeKey('garbage', right.stateId), EMPTY_VALUE)
+          : put(nodeKey('state', rightReplica.replicaId), encodeSplitPointer(right.stateId)),
+        ...deleteStateRows(slot, meta),
       ];
     });
     if (metas === undefined) return false;
-    slot.reshaping.done(
-      { stateId: kept.stateId, meta: metas.kept },
-      await loadResident(engine, kept.stateId),
+    slot.splitMerge.completeHandover(
+      { stateId: left.stateId, meta: metas.left },
+      await loadResidentState(engine, left.stateId),
     );
-    if (taker === undefined) return true;
-    await give(engine, taker, { stateId: given.stateId, meta: metas.given });
+    if (rightReplica === undefined) return true;
+    await installState(engine, rightReplica, { stateId: right.stateId, meta: metas.right });
     // Pass the slot time on, or the new slot's first leader would use its own wall clock, and keys could expire early.
     const { sharedMs } = slot.clock;
-    if (sharedMs !== undefined) taker.clock.reported(sharedMs, true);
+    if (sharedMs !== undefined) rightReplica.clock.onPeerReport(sharedMs, true);
     return true;
   });
 }
 
 /** Installs the state in the new replica, and retries if its term changes meanwhile. If the node stops first, the next start finishes it. */
-async function give(engine: PartedEngine, taker: NodeSlot, { stateId, meta }: StoredState): Promise<void> {
-  const resident = await loadResident(engine, stateId);
+async function installState(
+  engine: RangeMappedEngine,
+  rightReplica: NodeSlot,
+  { stateId, meta }: StoredState,
+): Promise<void> {
+  const resident = await loadResidentState(engine, stateId);
   for (;;) {
-    const { term } = taker.status;
-    const outcome = await taker.installs.put({ term, stateId, meta, resident });
-    taker.installs.isAwaited = outcome === 'unwanted';
-    if (outcome !== 'unwanted' || taker.status.term === term) return;
+    const { term } = rightReplica.status;
+    const outcome = await rightReplica.installer.install({ term, stateId, meta, resident });
+    rightReplica.installer.isSnapshotExpected = outcome === 'unwanted';
+    if (outcome !== 'unwanted' || rightReplica.status.term === term) return;
   }
 }
 
 /** Carries out a merge on this node. `source`: the source's local replica, which has applied `leave`. False: not possible yet; try again. */
-export function takeIn(
-  { engine, checkpointer }: HandoverParts,
+export function applyMerge(
+  { engine, checkpointer }: ReassignRowsDeps,
   slot: NodeSlot,
   source: NodeSlot,
 ): Promise<boolean> {
   return checkpointer.exclusive(async () => {
-    if (slot.state.own.mergeSource === undefined) return true;
-    if (source.reshaping.writtenMeta === undefined)
-      await checkpointer.writeAlone(source, source.reshaping, () => []);
-    const sourceMeta = source.reshaping.writtenMeta;
+    if (slot.state.ownership.mergeSource === undefined) return true;
+    if (source.splitMerge.checkpointedMeta === undefined)
+      await checkpointer.checkpointSlotNow(source, source.splitMerge, () => []);
+    const sourceMeta = source.splitMerge.checkpointedMeta;
     if (sourceMeta === undefined) return false;
-    const whole = { stateId: checkpointer.newStateId(), parts: together(engine, slot, source) };
+    const merged = { stateId: checkpointer.newStateId(), parts: mergedParts(engine, slot, source) };
     const empty = { stateId: checkpointer.newStateId(), meta: { ...sourceMeta, keys: 0 } };
-    let joined: StateMeta | undefined;
-    await checkpointer.writeAlone(slot, slot.reshaping, (meta) => {
-      joined = { ...meta, keys: meta.keys + sourceMeta.keys };
+    let mergedMeta: StateMeta | undefined;
+    await checkpointer.checkpointSlotNow(slot, slot.splitMerge, (meta) => {
+      mergedMeta = { ...meta, keys: meta.keys + sourceMeta.keys };
       return [
-        ...engine.lay(whole.stateId, whole.parts),
-        ...ownRows(slot, whole.stateId, joined, (name) => name !== MERGE_SOURCE && name !== EXPECTED_SOURCE),
-        ...ownRows(source, empty.stateId, empty.meta, (name) => name === INTERVAL),
+        ...engine.setMappings(merged.stateId, merged.parts),
+        ...putStateRows(
+          slot,
+          merged.stateId,
+          mergedMeta,
+          (name) => name !== MERGE_SOURCE && name !== EXPECTED_SOURCE,
+        ),
+        ...putStateRows(source, empty.stateId, empty.meta, (name) => name === INTERVAL),
         put(
           internalKey(empty.stateId, MERGE_TARGET),
-          encodeMergeTarget({ groupId: slot.descriptor.groupId, hasAll: true }),
+          encodeMergeTarget({ groupId: slot.descriptor.groupId, isComplete: true }),
         ),
-        put(nodeKey('state', slot.replicaId), u32(whole.stateId)),
+        put(nodeKey('state', slot.replicaId), u32(merged.stateId)),
         put(nodeKey('state', source.replicaId), u32(empty.stateId)),
-        ...withoutOwnRows(slot, meta),
-        ...withoutOwnRows(source, sourceMeta),
+        ...deleteStateRows(slot, meta),
+        ...deleteStateRows(source, sourceMeta),
       ];
     });
-    if (joined === undefined) return false;
-    const [residents, emptyResident] = [
-      await loadResident(engine, whole.stateId),
-      await loadResident(engine, empty.stateId),
+    if (mergedMeta === undefined) return false;
+    const [mergedResident, emptyResident] = [
+      await loadResidentState(engine, merged.stateId),
+      await loadResidentState(engine, empty.stateId),
     ];
     // Target first: a request that the emptied source refuses must find its keys in the target.
-    slot.reshaping.done({ stateId: whole.stateId, meta: joined }, residents);
-    source.reshaping.done(empty, emptyResident);
+    slot.splitMerge.completeHandover({ stateId: merged.stateId, meta: mergedMeta }, mergedResident);
+    source.splitMerge.completeHandover(empty, emptyResident);
     return true;
   });
 }
 
-interface Metas {
-  readonly kept: StateMeta;
-  readonly given: StateMeta;
+interface SplitMetas {
+  readonly left: StateMeta;
+  readonly right: StateMeta;
 }
 
-function metasAfter(meta: StateMeta, { keys, members }: NewSlot): Metas {
+function splitMetas(meta: StateMeta, { keys, members }: NewSlot): SplitMetas {
   return {
-    kept: { ...meta, keys: meta.keys - keys },
-    given: { ...meta, keys, configuration: initialConfiguration({ voters: members }) },
+    left: { ...meta, keys: meta.keys - keys },
+    right: { ...meta, keys, configuration: initialConfiguration({ voters: members }) },
   };
 }
 
-/** Writes of the rows that lie under a state's own id: its metadata, and the internal records that `isIts` selects. */
-function ownRows(
+/** Writes of the rows that lie under a state's own id: its metadata, and the internal records that `shouldInclude` selects. */
+function putStateRows(
   { state: { internal } }: NodeSlot,
   stateId: number,
   meta: StateMeta,
-  isIts: (name: string) => boolean,
+  shouldInclude: (name: string) => boolean,
 ): readonly Put[] {
-  const names = [...internal.namesFrom('')].filter(isIts);
+  const names = [...internal.namesWithPrefix('')].filter(shouldInclude);
   return [
     ...names.map((name) => put(internalKey(stateId, name), internal.get(name)!)),
     put(metaKey(stateId), encodeMeta(meta)),
@@ -170,35 +179,40 @@ function ownRows(
 }
 
 /** Deletes the old state's own rows. Its data rows stay, as parts of the new states. */
-function withoutOwnRows(slot: NodeSlot, meta: StateMeta): readonly EngineWrite[] {
+function deleteStateRows(slot: NodeSlot, meta: StateMeta): readonly EngineWrite[] {
   const { stateId } = slot.state;
-  const rows = ownRows(slot, stateId, meta, () => true);
-  return [...rows.map(({ key }) => gone(key)), gone(nodeKey('parts', stateId))];
+  const rows = putStateRows(slot, stateId, meta, () => true);
+  return [...rows.map(({ key }) => del(key)), del(nodeKey('parts', stateId))];
 }
 
 /** The internal records that both halves of a split get: functions, scripts, and the bound that keeps generation numbers from being reused. */
-function isOfBoth(name: string): boolean {
-  return name === 'functions' || name.startsWith('script/') || name === LIVES;
+function isCopiedToBothHalves(name: string): boolean {
+  return name === 'functions' || name.startsWith('script/') || name === GENERATION_OFFSET;
 }
 
-function partsOf(engine: PartedEngine, { state }: NodeSlot): readonly StatePart[] {
-  return engine.partsOf(state.stateId, state.order.whole);
+function statePartsOf(engine: RangeMappedEngine, { state }: NodeSlot): readonly RangeMapping[] {
+  return engine.mappingsOf(state.stateId, state.order.tableInterval);
 }
 
 /** The parts of both slots, in key order. The target's interval already covers both. */
-function together(engine: PartedEngine, slot: NodeSlot, source: NodeSlot): readonly StatePart[] {
-  const [whole, its] = [slot, source].map(({ state }) => state.own.all!) as [Interval, Interval];
-  const own = partsOf(engine, slot);
-  const before = within(own, { from: whole.from, to: its.from });
-  const behind = within(own, { from: its.to, to: whole.to });
-  return [...before, ...within(partsOf(engine, source), its), ...behind];
+function mergedParts(engine: RangeMappedEngine, slot: NodeSlot, source: NodeSlot): readonly RangeMapping[] {
+  const [mergedRange, sourceRange] = [slot, source].map(({ state }) => state.ownership.currentInterval!) as [
+    Interval,
+    Interval,
+  ];
+  const targetParts = statePartsOf(engine, slot);
+  const before = clipParts(targetParts, { from: mergedRange.from, to: sourceRange.from });
+  const after = clipParts(targetParts, { from: sourceRange.to, to: mergedRange.to });
+  return [...before, ...clipParts(statePartsOf(engine, source), sourceRange), ...after];
 }
 
-function within(parts: readonly StatePart[], interval: Interval): readonly StatePart[] {
-  return parts.map((one) => ({ ...one, ...overlapOf(one, interval) })).filter((one) => !isEmpty(one));
+function clipParts(parts: readonly RangeMapping[], interval: Interval): readonly RangeMapping[] {
+  return parts
+    .map((part) => ({ ...part, ...intersectIntervals(part, interval) }))
+    .filter((part) => !isEmptyInterval(part));
 }
 
 type Put = EngineWrite & { kind: 'put' };
-const NOTHING = Buffer.alloc(0);
+const EMPTY_VALUE = Buffer.alloc(0);
 const put = (key: Buffer, value: Buffer): Put => ({ kind: 'put', key, value });
-const gone = (key: Buffer): EngineWrite => ({ kind: 'delete', key });
+const del = (key: Buffer): EngineWrite => ({ kind: 'delete', key });

@@ -7,35 +7,35 @@ import type { Cut, Merge } from '../../cluster/topology.js';
 import { every, type Timer } from '../../runtime/env.js';
 import type { NodeSlot } from '../node-slot.js';
 import type { TopologyView } from '../topology/topology-view.js';
-import { WhileLeading } from './leadership-guard.js';
-import { canMerge, isMerged, merge } from './merges.js';
-import { nextNodeOf } from './split-merge-applier.js';
-import { canSplit, isSplit, type SplitParts, split } from './splits.js';
+import { LeadershipGuard } from './leadership-guard.js';
+import { canMerge, isMerged, runMerge } from './merges.js';
+import { nextVoterNode } from './split-merge-applier.js';
+import { canSplit, isSplit, runSplit, type SplitDeps } from './splits.js';
 
-export interface SlotChangesParts extends SplitParts {
+export interface SplitMergeSchedulerDeps extends SplitDeps {
   readonly replicas: { get(groupId: number): NodeSlot | undefined };
-  topology(): Pick<TopologyView, 'changingGroupIds' | 'cutOf' | 'mergeOf'>;
+  topology(): Pick<TopologyView, 'changingGroupIds' | 'plannedSplit' | 'plannedMerge'>;
   /** How recently a member must have answered to count as alive. */
   readonly aliveMs: number;
 }
 
-const CHECK_MS = 200;
+const CHECK_INTERVAL_MS = 200;
 /** After an aborted attempt, the next one waits this many times as long as that one took: it may have blocked clients. */
-const REST_SHARE = 10;
-const REST_MS_MAX = 3000;
+const BACKOFF_FACTOR = 10;
+const BACKOFF_MS_MAX = 3000;
 
-export class SlotChanges {
+export class SplitMergeScheduler {
   private readonly running = new Set<NodeSlot>();
-  private readonly restUntilMs = new WeakMap<NodeSlot, number>();
+  private readonly backoffUntilMs = new WeakMap<NodeSlot, number>();
   private timer: Timer | undefined;
   private isClosed = false;
 
-  constructor(private readonly parts: SlotChangesParts) {}
+  constructor(private readonly deps: SplitMergeSchedulerDeps) {}
 
   start(): void {
-    this.timer = every(this.parts.env, CHECK_MS, () => {
-      for (const groupId of this.parts.topology().changingGroupIds()) {
-        const slot = this.parts.replicas.get(groupId);
+    this.timer = every(this.deps.env, CHECK_INTERVAL_MS, () => {
+      for (const groupId of this.deps.topology().changingGroupIds()) {
+        const slot = this.deps.replicas.get(groupId);
         if (slot?.isLeader) this.advance(slot);
       }
     });
@@ -47,76 +47,76 @@ export class SlotChanges {
   }
 
   private advance(slot: NodeSlot): void {
-    const topology = this.parts.topology();
+    const topology = this.deps.topology();
     const { groupId } = slot.descriptor;
-    const cut = topology.cutOf(groupId);
-    const joint = topology.mergeOf(groupId);
-    if (cut !== undefined) this.advanceSplit(slot, cut);
-    if (joint !== undefined) this.advanceMerge(slot, joint);
+    const plannedSplit = topology.plannedSplit(groupId);
+    const plannedMerge = topology.plannedMerge(groupId);
+    if (plannedSplit !== undefined) this.advanceSplit(slot, plannedSplit);
+    if (plannedMerge !== undefined) this.advanceMerge(slot, plannedMerge);
   }
 
-  private advanceSplit(slot: NodeSlot, cut: Cut): void {
-    if (!canSplit(slot, cut)) return;
-    const isDone = (): boolean => isSplit(slot, cut);
-    this.run('split', [slot], isDone, (leading) => split(this.parts, slot, cut, leading));
+  private advanceSplit(slot: NodeSlot, plannedSplit: Cut): void {
+    if (!canSplit(slot, plannedSplit)) return;
+    const isDone = (): boolean => isSplit(slot, plannedSplit);
+    this.run('split', [slot], isDone, (leading) => runSplit(this.deps, slot, plannedSplit, leading));
   }
 
-  private advanceMerge(slot: NodeSlot, joint: Merge): void {
-    const { replicas } = this.parts;
-    const [target, source] = [replicas.get(joint.groupId), replicas.get(joint.guestId)];
-    if (source === undefined) return this.handOnLeadership(slot, joint);
+  private advanceMerge(slot: NodeSlot, plannedMerge: Merge): void {
+    const { replicas } = this.deps;
+    const [target, source] = [replicas.get(plannedMerge.groupId), replicas.get(plannedMerge.guestId)];
+    if (source === undefined) return this.transferToNextVoter(slot, plannedMerge);
     if (target === undefined || isMerged(target, source)) return;
     if (target.isLeader && source.isLeader) {
-      const clock = { monotonicMs: () => this.parts.env.monotonicMs(), aliveMs: this.parts.aliveMs };
+      const clock = { monotonicMs: () => this.deps.env.monotonicMs(), aliveMs: this.deps.aliveMs };
       if (slot === target && canMerge(target, source, clock))
         this.run(
           'merge',
           [target, source],
           () => isMerged(target, source),
-          (leading) => merge(target, source, leading, clock),
+          (leading) => runMerge(target, source, leading, clock),
         );
-    } else if (slot === source && target.leaderNodeId !== 0 && this.mayBegin(source)) {
-      this.rest(source, REST_MS_MAX);
-      source.transferTo(target.leaderNodeId);
+    } else if (slot === source && target.leaderNodeId !== 0 && this.canStart(source)) {
+      this.backOff(source, BACKOFF_MS_MAX);
+      source.transferLeadershipTo(target.leaderNodeId);
     }
   }
 
   /** The slot expects a source that has no replica here any more. Hands the leadership on: another node may lead both, and cancel the merge. */
-  private handOnLeadership(slot: NodeSlot, { guestId }: Merge): void {
-    if (slot.state.own.expectedSource !== guestId || !this.mayBegin(slot)) return;
-    this.rest(slot, REST_MS_MAX);
-    const next = nextNodeOf(slot);
-    if (next !== undefined) slot.transferTo(next);
+  private transferToNextVoter(slot: NodeSlot, { guestId: sourceId }: Merge): void {
+    if (slot.state.ownership.expectedSource !== sourceId || !this.canStart(slot)) return;
+    this.backOff(slot, BACKOFF_MS_MAX);
+    const next = nextVoterNode(slot);
+    if (next !== undefined) slot.transferLeadershipTo(next);
   }
 
   private run(
     kind: 'split' | 'merge',
     slots: readonly NodeSlot[],
     isDone: () => boolean,
-    work: (leading: WhileLeading) => Promise<void>,
+    work: (leading: LeadershipGuard) => Promise<void>,
   ): void {
-    if (!slots.every((slot) => this.mayBegin(slot))) return;
-    const { env } = this.parts;
-    const leading = new WhileLeading(env, slots, () => this.isClosed);
-    const sinceMs = env.monotonicMs();
+    if (!slots.every((slot) => this.canStart(slot))) return;
+    const { env } = this.deps;
+    const leading = new LeadershipGuard(env, slots, () => this.isClosed);
+    const startMs = env.monotonicMs();
     for (const slot of slots) this.running.add(slot);
     void work(leading).finally(() => {
       const groupIds = slots.map(({ descriptor }) => descriptor.groupId);
-      const tookMs = Math.round(env.monotonicMs() - sinceMs);
+      const tookMs = Math.round(env.monotonicMs() - startMs);
       const fields = { kind, groupIds, tookMs };
       for (const slot of slots) this.running.delete(slot);
       if (isDone()) return env.log.info('slots changed', fields);
       env.log.info('slots not changed, tried again soon', fields);
-      for (const slot of slots) this.rest(slot, REST_SHARE * tookMs);
+      for (const slot of slots) this.backOff(slot, BACKOFF_FACTOR * tookMs);
     });
   }
 
-  private mayBegin(slot: NodeSlot): boolean {
-    const restUntilMs = this.restUntilMs.get(slot) ?? 0;
-    return !this.running.has(slot) && restUntilMs <= this.parts.env.monotonicMs();
+  private canStart(slot: NodeSlot): boolean {
+    const backoffUntilMs = this.backoffUntilMs.get(slot) ?? 0;
+    return !this.running.has(slot) && backoffUntilMs <= this.deps.env.monotonicMs();
   }
 
-  private rest(slot: NodeSlot, forMs: number): void {
-    this.restUntilMs.set(slot, this.parts.env.monotonicMs() + Math.min(forMs, REST_MS_MAX));
+  private backOff(slot: NodeSlot, forMs: number): void {
+    this.backoffUntilMs.set(slot, this.deps.env.monotonicMs() + Math.min(forMs, BACKOFF_MS_MAX));
   }
 }

@@ -12,118 +12,131 @@
 import type { Cut } from '../../cluster/topology.js';
 import { type Env, pause } from '../../runtime/env.js';
 import type { Checkpointer } from '../../slot/checkpoint/checkpointer.js';
-import type { Step } from '../../slot/model/internal-commands.js';
-import { keyOf } from '../../slot/model/key-encoding.js';
+import type { InternalCommand } from '../../slot/model/internal-commands.js';
+import { fromKeyName } from '../../slot/model/key-encoding.js';
 import { isBefore, type Position } from '../../slot/model/position.js';
-import { memberOf, nodeOf } from '../../slot/model/replica-descriptor.js';
-import { stepGroup } from '../../slot/model/request-body.js';
-import { Survey } from '../../slot/state/split-key-count.js';
+import { nodeIdOf, toMemberId } from '../../slot/model/replica-descriptor.js';
+import { internalBatch } from '../../slot/model/request-body.js';
+import { SplitKeyCounter } from '../../slot/state/split-key-count.js';
 import type { ViewableEngine } from '../../storage/engine/read-view.js';
 import type { NodeSlot } from '../node-slot.js';
-import type { WhileLeading } from './leadership-guard.js';
+import type { LeadershipGuard } from './leadership-guard.js';
 
-export interface SplitParts {
+export interface SplitDeps {
   readonly env: Env;
   readonly engine: ViewableEngine;
   readonly checkpointer: Checkpointer;
 }
 
 /** How long to wait for units to release their locks. Then the attempt ends, and another follows (split-merge-scheduler.ts). */
-export const LOCKS_MS_MAX = 2000;
+export const LOCK_WAIT_MS_MAX = 2000;
 /** Limit on each wait for the log to be applied, during which clients' writes are held. */
-export const HELD_MS_MAX = 1000;
-/** Most keys whose pages one step copies (`bringHome`). */
-const HOMED_AT_ONCE = 16;
+export const WRITE_HOLD_MS_MAX = 1000;
+/** Most keys whose pages one step copies (`relocatePages`). */
+const RELOCATE_BATCH_KEYS = 16;
 /** Limit on the wait for a proposed step of a split or merge to be carried out. */
-export const WRITE_MS_MAX = 30_000;
+export const APPLY_WAIT_MS_MAX = 30_000;
 
 export function isSplit({ state }: NodeSlot, { at }: Cut): boolean {
-  const { interval } = state.own;
+  const { interval } = state.ownership;
   return interval !== undefined && !isBefore(at, interval.to);
 }
 
 /** Whether the slot's own log allows the split. PM's metadata may disagree with it, for example after it was restored from a backup. */
 export function canSplit({ state }: NodeSlot, { at }: Cut): boolean {
-  const { own, range } = state;
-  const isMerging = (own.expectedSource ?? own.mergeTarget) !== undefined;
+  const { ownership, range } = state;
+  const isMerging = (ownership.expectedSource ?? ownership.mergeTarget) !== undefined;
   return !isMerging && isBefore(range.from, at) && isBefore(at, range.to);
 }
 
-export async function split(
-  parts: SplitParts,
+export async function runSplit(
+  deps: SplitDeps,
   slot: NodeSlot,
-  cut: Cut,
-  leading: WhileLeading,
+  plannedSplit: Cut,
+  leading: LeadershipGuard,
 ): Promise<void> {
-  const { reshaping, admission, state } = slot;
-  const survey = await surveyOf(parts, slot, cut.at);
-  if (survey === undefined) return;
+  const { splitMerge, admission, state } = slot;
+  const keyCounter = await countMovingKeys(deps, slot, plannedSplit.at);
+  if (keyCounter === undefined) return;
   try {
-    if (!(await bringHome(parts.env, slot, survey, leading))) return;
+    if (!(await relocatePages(deps.env, slot, keyCounter, leading))) return;
     admission.lockQueue.close();
-    if (!(await leading.until(() => state.locks.isEmpty, LOCKS_MS_MAX))) return;
-    reshaping.hold();
-    const isReady = (): boolean => reshaping.isAtRest && state.locks.isEmpty && survey.misplaced.size === 0;
-    if (!(await leading.until(isReady, HELD_MS_MAX)) || survey.isOver || !canSplit(slot, cut)) return;
-    if (!reshaping.propose(splitOf(slot, cut, survey.keys))) return;
-    await leading.until(() => isSplit(slot, cut) && state.own.newSlot === undefined, WRITE_MS_MAX);
+    if (!(await leading.waitUntil(() => state.locks.isEmpty, LOCK_WAIT_MS_MAX))) return;
+    splitMerge.pauseWrites();
+    const isReady = (): boolean =>
+      splitMerge.isStable && state.locks.isEmpty && keyCounter.misplaced.size === 0;
+    if (
+      !(await leading.waitUntil(isReady, WRITE_HOLD_MS_MAX)) ||
+      keyCounter.isCanceled ||
+      !canSplit(slot, plannedSplit)
+    )
+      return;
+    if (!splitMerge.propose(createSplitCommand(slot, plannedSplit, keyCounter.keys))) return;
+    await leading.waitUntil(
+      () => isSplit(slot, plannedSplit) && state.ownership.newSlot === undefined,
+      APPLY_WAIT_MS_MAX,
+    );
   } finally {
-    survey.end();
-    state.own.survey = undefined;
+    keyCounter.cancel();
+    state.ownership.splitKeyCounter = undefined;
     admission.lockQueue.reopen();
-    reshaping.letGo();
+    splitMerge.resumeWrites();
   }
 }
 
 /** Surveys the slot's keys. It starts at a checkpoint, when the engine equals the state, and follows every later change. */
-async function surveyOf(
-  { env, engine, checkpointer }: SplitParts,
+async function countMovingKeys(
+  { env, engine, checkpointer }: SplitDeps,
   slot: NodeSlot,
   at: Position,
-): Promise<Survey | undefined> {
-  const survey = new Survey(at);
-  const { own } = slot.state;
+): Promise<SplitKeyCounter | undefined> {
+  const keyCounter = new SplitKeyCounter(at);
+  const { ownership } = slot.state;
   const undo = await checkpointer.reserveUndoSpace();
   await checkpointer.exclusive(async () => {
-    await checkpointer.writeAlone(slot, slot.reshaping, () => {
-      own.survey = survey;
+    await checkpointer.checkpointSlotNow(slot, slot.splitMerge, () => {
+      ownership.splitKeyCounter = keyCounter;
       return [];
     });
-    if (own.survey === survey) survey.open(engine, slot.state.stateId, undo);
+    if (ownership.splitKeyCounter === keyCounter) keyCounter.open(engine, slot.state.stateId, undo);
     else undo.release();
   });
-  const isWhole = own.survey === survey && (await survey.run(() => pause(env, 0)));
-  return isWhole ? survey : undefined;
+  const isComplete = ownership.splitKeyCounter === keyCounter && (await keyCounter.run(() => pause(env, 0)));
+  return isComplete ? keyCounter : undefined;
 }
 
 /** A renamed key's pages may lie on the other side of the cut: copies them to the key's side. False if a copy failed, or this node leads no more. */
-async function bringHome(
+async function relocatePages(
   env: Env,
   slot: NodeSlot,
-  { misplaced }: Survey,
-  leading: WhileLeading,
+  { misplaced }: SplitKeyCounter,
+  leading: LeadershipGuard,
 ): Promise<boolean> {
-  while (misplaced.size > 0 && leading.holds) {
-    const keys = [...misplaced].slice(0, HOMED_AT_ONCE).map(keyOf);
-    if (!(await write(env, slot, { kind: 'copyPages', keys }))) return false;
+  while (misplaced.size > 0 && leading.isValid) {
+    const keys = [...misplaced].slice(0, RELOCATE_BATCH_KEYS).map(fromKeyName);
+    if (!(await executeCommand(env, slot, { kind: 'copyPages', keys }))) return false;
   }
-  return leading.holds;
+  return leading.isValid;
 }
 
-function write(env: Env, slot: NodeSlot, step: Step): Promise<boolean> {
-  const deadlineMs = env.monotonicMs() + WRITE_MS_MAX;
-  const group = stepGroup(step);
+function executeCommand(env: Env, slot: NodeSlot, command: InternalCommand): Promise<boolean> {
+  const deadlineMs = env.monotonicMs() + APPLY_WAIT_MS_MAX;
+  const body = internalBatch(command);
   const session = `split:${slot.descriptor.groupId}`;
   return new Promise((resolve) => {
     const done = ({ kind }: { readonly kind: string }): void => resolve(kind === 'done');
-    slot.execute({ session, kind: 'write', here: false, group, deadlineMs, done }, 0);
+    slot.execute({ session, kind: 'write', allowFollowerRead: false, body, deadlineMs, done }, 0);
   });
 }
 
 /** The new slot's first members are on the nodes of those that vote here. */
-function splitOf({ state, status }: NodeSlot, { at, sisterId }: Cut, keys: number): Step {
+function createSplitCommand(
+  { state, status }: NodeSlot,
+  { at, sisterId: rightId }: Cut,
+  keys: number,
+): InternalCommand {
   const { from, to } = state.range;
-  const members = status.configuration.voters.map((member) => memberOf(nodeOf(member), 0));
-  const newSlot = { groupId: sisterId, interval: { from: at, to }, keys, members };
+  const members = status.configuration.voters.map((member) => toMemberId(nodeIdOf(member), 0));
+  const newSlot = { groupId: rightId, interval: { from: at, to }, keys, members };
   return { kind: 'split', interval: { from, to: at }, newSlot };
 }

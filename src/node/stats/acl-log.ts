@@ -4,7 +4,7 @@
  */
 import type { DeniedAccess, DeniedAccesses } from '../../commands/server/node-admin.js';
 
-export interface AccessLogSettings {
+export interface AclLogSettings {
   readonly acllogMaxLen: number;
 }
 
@@ -17,18 +17,18 @@ interface Entry extends DeniedAccess {
 }
 
 /** A repetition within this time is counted in the existing entry, if that is among the newest LOOKED_AT. */
-const SAME_WITHIN_MS = 60_000;
-const LOOKED_AT = 10;
+const GROUPING_WINDOW_MS = 60_000;
+const GROUPING_ENTRIES_MAX = 10;
 const OBJECT_LENGTH_MAX = 1024;
 
-export class AccessLog implements DeniedAccesses {
+export class AclLog implements DeniedAccesses {
   /** Entries, the newest first. */
   private entries: Entry[] = [];
   private nextId = 0;
   private readonly counts = { auth: 0, command: 0, key: 0, channel: 0 };
 
   constructor(
-    private readonly settings: AccessLogSettings,
+    private readonly settings: AclLogSettings,
     private readonly wallMs: () => number,
   ) {}
 
@@ -44,12 +44,12 @@ export class AccessLog implements DeniedAccesses {
     this.counts[denied.reason]++;
     const nowMs = this.wallMs();
     const object = denied.object.slice(0, OBJECT_LENGTH_MAX);
-    const same = this.entries.slice(0, LOOKED_AT).find((entry) => {
+    const existing = this.entries.slice(0, GROUPING_ENTRIES_MAX).find((entry) => {
       const isSame =
         entry.reason === denied.reason && entry.context === denied.context && entry.object === object;
-      return isSame && entry.user === denied.user && nowMs - entry.lastAtMs <= SAME_WITHIN_MS;
+      return isSame && entry.user === denied.user && nowMs - entry.lastAtMs <= GROUPING_WINDOW_MS;
     });
-    const entry = same ?? {
+    const entry = existing ?? {
       ...denied,
       object,
       id: this.nextId++,
@@ -60,12 +60,12 @@ export class AccessLog implements DeniedAccesses {
     entry.count++;
     entry.lastAtMs = nowMs;
     entry.client = denied.client;
-    const others = this.entries.filter((one) => one !== same);
+    const others = this.entries.filter((other) => other !== existing);
     this.entries = [entry, ...others].slice(0, this.settings.acllogMaxLen);
   }
 
   /** Counts since the start, for INFO's Stats. */
-  get figures(): Readonly<Record<string, number>> {
+  get stats(): Readonly<Record<string, number>> {
     const { auth, command, key, channel } = this.counts;
     return {
       acl_access_denied_auth: auth,

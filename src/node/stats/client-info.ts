@@ -6,13 +6,13 @@ import type { ChannelKind, TrackingView } from '../../commands/server/session.js
 import type { Connection } from '../../resp/connection.js';
 
 /** One subscription of a connection. */
-export interface Heard {
+export interface Subscription {
   readonly name: Buffer;
   readonly isPattern: boolean;
 }
 
 /** The parts of a session that other sessions may see. */
-export interface ClientFacts {
+export interface ClientInfo {
   readonly connection: Connection;
   readonly name: string;
   readonly libName: string;
@@ -20,36 +20,36 @@ export interface ClientFacts {
   readonly connectedAtMs: number;
   readonly lastRequestAtMs: number;
   readonly lastCommand: string;
-  readonly current: {
+  readonly context: {
     readonly user: string;
     readonly databaseId: number;
     readonly isUserDeleted: boolean;
-    mayHear(heard: readonly Heard[]): boolean;
+    mayUseSubscriptions(subscriptions: readonly Subscription[]): boolean;
   };
   /** `queued`: number of commands in the open transaction; undefined outside MULTI. */
   readonly transaction: {
-    readonly queued: number | undefined;
+    readonly queuedCount: number | undefined;
     readonly watched: readonly { readonly groupId: number; readonly keys: readonly Buffer[] }[];
   };
   readonly blocked: {
     readonly isWaiting: boolean;
-    readonly keys: { readonly names: readonly string[]; readonly orGone: boolean };
+    readonly keys: { readonly names: readonly string[]; readonly unblocksOnDelete: boolean };
   };
-  readonly channels: {
-    readonly isListening: boolean;
-    readonly heard: readonly Heard[];
+  readonly pubsub: {
+    readonly isSubscribed: boolean;
+    readonly subscriptions: readonly Subscription[];
     readonly counts: Readonly<Record<ChannelKind, number>>;
     readonly tracking: Pick<TrackingView, 'state'>;
   };
   /** Makes the session recompute its active gates (node/clients/request-checks.ts). */
-  gatesChanged(): void;
+  invalidateChecks(): void;
 }
 
 /** The client's line. `asking`: its request for this line, which is still in its buffer, as Redis counts. */
-export function clientLine(client: ClientFacts, nowMs: number, asking: Args = []): string {
-  const { connection, current, transaction } = client;
-  const { channel, pattern, shard } = client.channels.counts;
-  const received = connection.bufferedBytes + requestBytes(asking);
+export function formatClientInfo(client: ClientInfo, nowMs: number, currentArgs: Args = []): string {
+  const { connection, context, transaction } = client;
+  const { channel, pattern, shard } = client.pubsub.counts;
+  const received = connection.bufferedBytes + requestBytes(currentArgs);
   const fields: readonly (readonly [string, string | number])[] = [
     ['id', connection.id],
     ['addr', connection.remoteAddress],
@@ -58,12 +58,12 @@ export function clientLine(client: ClientFacts, nowMs: number, asking: Args = []
     ['name', client.name],
     ['age', Math.floor((nowMs - client.connectedAtMs) / 1000)],
     ['idle', Math.floor((nowMs - client.lastRequestAtMs) / 1000)],
-    ['flags', flagsOf(client)],
-    ['db', current.databaseId],
+    ['flags', clientFlags(client)],
+    ['db', context.databaseId],
     ['sub', channel],
     ['psub', pattern],
     ['ssub', shard],
-    ['multi', transaction.queued ?? -1],
+    ['multi', transaction.queuedCount ?? -1],
     ['watch', watchedKeys(client).length],
     ['qbuf', received],
     ['qbuf-free', 0],
@@ -77,8 +77,8 @@ export function clientLine(client: ClientFacts, nowMs: number, asking: Args = []
     ['tot-mem', received + connection.unsentBytes],
     ['events', 'r'],
     ['cmd', client.lastCommand],
-    ['user', current.user],
-    ['redir', client.channels.tracking.state?.redirect ?? -1],
+    ['user', context.user],
+    ['redir', client.pubsub.tracking.state?.redirect ?? -1],
     ['resp', connection.protocol],
     ['lib-name', client.libName],
     ['lib-ver', client.libVersion],
@@ -87,7 +87,7 @@ export function clientLine(client: ClientFacts, nowMs: number, asking: Args = []
 }
 
 /** The distinct keys that the client watches, each prefixed with its slot's group. */
-export function watchedKeys({ transaction }: ClientFacts): readonly string[] {
+export function watchedKeys({ transaction }: ClientInfo): readonly string[] {
   const names = transaction.watched.flatMap(({ groupId, keys }) =>
     keys.map((key) => `${groupId} ${key.toString('latin1')}`),
   );
@@ -97,15 +97,15 @@ export function watchedKeys({ transaction }: ClientFacts): readonly string[] {
 /** Bytes of a request as clients write it; 0: there is none. */
 export function requestBytes(argv: Args): number {
   if (argv.length === 0) return 0;
-  const head = (count: number): number => `*${count}\r\n`.length;
-  return argv.reduce((sum, { length }) => sum + head(length) + length + 2, head(argv.length));
+  const headerBytes = (count: number): number => `*${count}\r\n`.length;
+  return argv.reduce((sum, { length }) => sum + headerBytes(length) + length + 2, headerBytes(argv.length));
 }
 
-function flagsOf({ blocked, channels, transaction }: ClientFacts): string {
-  const { state } = channels.tracking;
+function clientFlags({ blocked, pubsub, transaction }: ClientInfo): string {
+  const { state } = pubsub.tracking;
   const flags = [
-    channels.isListening && 'P',
-    transaction.queued !== undefined && 'x',
+    pubsub.isSubscribed && 'P',
+    transaction.queuedCount !== undefined && 'x',
     blocked.isWaiting && 'b',
     state !== undefined && 't',
     state?.isRedirectBroken && 'R',

@@ -8,15 +8,15 @@
  *
  * While the node is busy it also samples which keys are used together (load-split-sampler.ts).
  */
-import type { Args, CommandRow } from '../../commands/core/command-spec.js';
-import { gate, isRead } from '../../commands/core/command-table.js';
+import type { Args, CommandSpec } from '../../commands/core/command-spec.js';
+import { isRead, resolveCommand } from '../../commands/core/command-table.js';
 import { encodedBytes } from '../../resp/byte-counter.js';
 import type { Reply } from '../../resp/reply.js';
-import { type ScriptWatcher, scriptCalls } from '../../scripting/call-observer.js';
-import { keysOfStep, type Step } from '../../slot/model/internal-commands.js';
+import { type ScriptCallObserver, scriptCalls } from '../../scripting/call-observer.js';
+import { type InternalCommand, keysOfInternalCommand } from '../../slot/model/internal-commands.js';
 import type { StateMachine } from '../../slot/model/state-machine.js';
 import { requestBytes } from './client-info.js';
-import { SampledUses } from './load-split-sampler.js';
+import { LoadSplitSampler } from './load-split-sampler.js';
 
 export interface CommandCost {
   /** undefined for a unit over several slots. */
@@ -31,7 +31,7 @@ export interface CommandCost {
 
 export interface CostWatcher {
   readonly isOn: boolean;
-  ran(cost: CommandCost): void;
+  record(cost: CommandCost): void;
 }
 
 /** The slot that commands run in. */
@@ -45,13 +45,13 @@ export interface CostScope {
   isLeader(): boolean;
 }
 
-const OVER_SLOTS: CostScope = { tableId: undefined, isLeader: () => true };
+const CROSS_SLOT_SCOPE: CostScope = { tableId: undefined, isLeader: () => true };
 
 /** Commands that a replica has run, as a leader or not. */
 export interface RunCount {
   runs: number;
   /** Samples of keys that the commands used together. */
-  readonly uses?: SampledUses;
+  readonly sampler?: LoadSplitSampler;
 }
 
 export class CommandCosts {
@@ -65,11 +65,11 @@ export class CommandCosts {
   constructor(
     private readonly monotonicMs: () => number,
     private readonly watchers: readonly CostWatcher[],
-    private readonly scripts: (
-      row: CommandRow,
+    private readonly onScriptCall: (
+      spec: CommandSpec,
       argv: Args,
       databaseId: number,
-    ) => ReturnType<ScriptWatcher['called']>,
+    ) => ReturnType<ScriptCallObserver['onCall']>,
   ) {}
 
   /** To be called when a watcher begins or ends. */
@@ -79,116 +79,123 @@ export class CommandCosts {
   }
 
   /** Whether to note which keys are used together. */
-  sample(isSampling: boolean): void {
+  setSampling(isSampling: boolean): void {
     this.isSampling = isSampling;
     this.watchersChanged();
   }
 
   /** The same machine, which also counts the costs of its commands, and of scripts' calls. */
-  around(machine: StateMachine<Reply>, place = OVER_SLOTS): StateMachine<Reply> {
-    const uses = new SampledUses(place.isByRange === true);
-    const watcher: ScriptWatcher = {
-      called: (row, argv) => {
-        if (!place.isLeader()) return undefined;
-        if (this.isSampling) uses.touched(() => machine.keys(argv));
-        return this.scripts(row, argv, place.tableId ?? 0);
+  instrument(stateMachine: StateMachine<Reply>, scope = CROSS_SLOT_SCOPE): StateMachine<Reply> {
+    const sampler = new LoadSplitSampler(scope.isByRange === true);
+    const watcher: ScriptCallObserver = {
+      onCall: (spec, argv) => {
+        if (!scope.isLeader()) return undefined;
+        if (this.isSampling) sampler.addKeys(() => stateMachine.keys(argv));
+        return this.onScriptCall(spec, argv, scope.tableId ?? 0);
       },
     };
-    const count: RunCount = { runs: 0, uses };
-    if (place.groupId !== undefined) this.runCounts.set(place.groupId, count);
+    const count: RunCount = { runs: 0, sampler };
+    if (scope.groupId !== undefined) this.runCounts.set(scope.groupId, count);
     const runMeasured = <Result>(
       isSampled: boolean,
       argv: Args,
       run: () => Result,
-      replyOf: (result: Result) => Reply | undefined,
+      getReply: (result: Result) => Reply | undefined,
     ): Result => {
-      if (!isSampled) return this.watch(place, argv, run, replyOf);
-      const runWatched = (): Result => (this.isWatched ? this.watch(place, argv, run, replyOf) : run());
-      return sampled(uses, () => machine.keys(argv), runWatched);
+      if (!isSampled) return this.measure(scope, argv, run, getReply);
+      const runWatched = (): Result => (this.isWatched ? this.measure(scope, argv, run, getReply) : run());
+      return runSampled(sampler, () => stateMachine.keys(argv), runWatched);
     };
-    const runStep = (step: Step, run: () => Reply): Reply => {
+    const runInternalCommand = (command: InternalCommand, run: () => Reply): Reply => {
       count.runs++;
-      if (!this.isSampling || !place.isLeader() || !uses.beginRun()) return run();
-      return sampled(uses, () => keysOfStep(step), run);
+      if (!this.isSampling || !scope.isLeader() || !sampler.beginCommand()) return run();
+      return runSampled(sampler, () => keysOfInternalCommand(command), run);
     };
     return {
-      ...machine,
-      begin: (commands) => {
-        if (this.isSampling) uses.begin(commands);
+      ...stateMachine,
+      beginTransaction: (commands) => {
+        if (this.isSampling) sampler.beginRequest(commands);
       },
-      readStep: (view, step) => runStep(step, () => machine.readStep(view, step)),
-      applyStep: (txn, step) => runStep(step, () => machine.applyStep(txn, step)),
+      readInternal: (view, command) =>
+        runInternalCommand(command, () => stateMachine.readInternal(view, command)),
+      applyInternal: (txn, command) =>
+        runInternalCommand(command, () => stateMachine.applyInternal(txn, command)),
       read: (view, argv, context) => {
         count.runs++;
         // Set for each command, measured or not: if it is a script, INFO counts its calls.
-        scriptCalls.seenBy = watcher;
-        if (!this.isOn || !place.isLeader()) return machine.read(view, argv, context);
-        const isSampled = this.isSampling && uses.beginRun();
-        if (!isSampled && !this.isWatched) return machine.read(view, argv, context);
+        scriptCalls.observer = watcher;
+        if (!this.isOn || !scope.isLeader()) return stateMachine.read(view, argv, context);
+        const isSampled = this.isSampling && sampler.beginCommand();
+        if (!isSampled && !this.isWatched) return stateMachine.read(view, argv, context);
         // A command that may write is only tried here, to see whether it would change anything. The reply of such a trial isn't counted.
-        const replyOf = (reply: Reply): Reply | undefined => (isReading(argv) ? reply : undefined);
-        return runMeasured(isSampled, argv, () => machine.read(view, argv, context), replyOf);
+        const getReply = (reply: Reply): Reply | undefined => (isReadCommand(argv) ? reply : undefined);
+        return runMeasured(isSampled, argv, () => stateMachine.read(view, argv, context), getReply);
       },
       apply: (txn, argv, context) => {
         count.runs++;
-        scriptCalls.seenBy = watcher;
-        if (!this.isOn || !place.isLeader()) return machine.apply(txn, argv, context);
-        const isSampled = this.isSampling && uses.beginRun();
-        if (!isSampled && !this.isWatched) return machine.apply(txn, argv, context);
+        scriptCalls.observer = watcher;
+        if (!this.isOn || !scope.isLeader()) return stateMachine.apply(txn, argv, context);
+        const isSampled = this.isSampling && sampler.beginCommand();
+        if (!isSampled && !this.isWatched) return stateMachine.apply(txn, argv, context);
         return runMeasured(
           isSampled,
           argv,
-          () => machine.apply(txn, argv, context),
+          () => stateMachine.apply(txn, argv, context),
           ({ reply }) => reply,
         );
       },
     };
   }
 
-  private watch<Result>(
-    place: CostScope,
+  private measure<Result>(
+    scope: CostScope,
     argv: Args,
     run: () => Result,
-    replyOf: (result: Result) => Reply | undefined,
+    getReply: (result: Result) => Reply | undefined,
   ): Result {
-    const beganMs = this.monotonicMs();
+    const startMs = this.monotonicMs();
     let reply: Reply | undefined;
     try {
       const result = run();
-      reply = replyOf(result);
+      reply = getReply(result);
       return result;
     } finally {
-      this.ran(place, argv, beganMs, reply);
+      this.reportCost(scope, argv, startMs, reply);
     }
   }
 
-  private ran({ tableId }: CostScope, argv: Args, beganMs: number, reply: Reply | undefined): void {
-    const micros = (this.monotonicMs() - beganMs) * 1000;
-    const request = gate(argv);
+  private reportCost({ tableId }: CostScope, argv: Args, startMs: number, reply: Reply | undefined): void {
+    const micros = (this.monotonicMs() - startMs) * 1000;
+    const request = resolveCommand(argv);
     if (request.kind !== 'request' || request.keys.length === 0) return;
     // A blocking command that finds nothing returns null, which isn't sent while its client waits.
-    const isAnswer = reply !== undefined && !(request.row.waits !== undefined && reply.kind === 'null');
+    const isReplySent =
+      reply !== undefined && !(request.spec.blocking !== undefined && reply.kind === 'null');
     const cost = {
       tableId,
       keys: request.keys,
       micros,
-      bytesIn: isAnswer ? requestBytes(argv) : 0,
-      bytesOut: isAnswer ? encodedBytes(reply, 2) : 0,
+      bytesIn: isReplySent ? requestBytes(argv) : 0,
+      bytesOut: isReplySent ? encodedBytes(reply, 2) : 0,
     };
-    for (const watcher of this.watchers) if (watcher.isOn) watcher.ran(cost);
+    for (const watcher of this.watchers) if (watcher.isOn) watcher.record(cost);
   }
 }
 
-function sampled<Result>(uses: SampledUses, keysOf: () => readonly Buffer[], run: () => Result): Result {
-  uses.touched(keysOf);
+function runSampled<Result>(
+  sampler: LoadSplitSampler,
+  getKeys: () => readonly Buffer[],
+  run: () => Result,
+): Result {
+  sampler.addKeys(getKeys);
   try {
     return run();
   } finally {
-    uses.ended();
+    sampler.endCommand();
   }
 }
 
-function isReading(argv: Args): boolean {
-  const request = gate(argv);
-  return request.kind === 'request' && isRead(request.row);
+function isReadCommand(argv: Args): boolean {
+  const request = resolveCommand(argv);
+  return request.kind === 'request' && isRead(request.spec);
 }

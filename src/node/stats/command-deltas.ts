@@ -3,52 +3,52 @@
  * When the counters are reset (CONFIG RESETSTAT), what they had counted since the last call is lost.
  */
 import type { CommandActivity, ErrorActivity } from '../../cluster/activity.js';
-import type { CommandRow } from '../../commands/core/command-spec.js';
+import type { CommandSpec } from '../../commands/core/command-spec.js';
 import type { CommandStats, CommandTotals } from './command-stats.js';
 
-interface Reported {
+interface ReportedTotals {
   readonly calls: number;
   readonly failed: number;
   readonly micros: number;
   readonly latencies: Uint32Array;
 }
 
-export interface CommandNewsItem extends CommandActivity {
+export interface CommandDelta extends CommandActivity {
   /** Time that all calls took together. */
   readonly micros: number;
 }
 
-export class CommandNews {
-  private reported = new Map<CommandRow, Reported>();
+export class CommandDeltaReader {
+  private reported = new Map<CommandSpec, ReportedTotals>();
   private reportedErrors = new Map<string, number>();
   private resets = 0;
 
   constructor(private readonly stats: Pick<CommandStats, 'totals' | 'errorTotals' | 'resets'>) {}
 
-  take(): { readonly commands: readonly CommandNewsItem[]; readonly errors: readonly ErrorActivity[] } {
+  take(): { readonly commands: readonly CommandDelta[]; readonly errors: readonly ErrorActivity[] } {
     const { totals, errorTotals, resets } = this.stats;
     if (resets !== this.resets) {
       this.resets = resets;
       this.reported.clear();
       this.reportedErrors.clear();
     }
-    const commands: CommandNewsItem[] = [];
-    for (const [row, now] of totals) {
-      const before = this.reported.get(row);
-      const failed = now.failed + now.rejected;
-      if (now.calls === (before?.calls ?? 0) && failed === (before?.failed ?? 0)) continue;
+    const commands: CommandDelta[] = [];
+    for (const [spec, current] of totals) {
+      const before = this.reported.get(spec);
+      const failed = current.failed + current.rejected;
+      if (current.calls === (before?.calls ?? 0) && failed === (before?.failed ?? 0)) continue;
       commands.push({
-        name: row.name,
-        calls: now.calls - (before?.calls ?? 0),
+        name: spec.name,
+        calls: current.calls - (before?.calls ?? 0),
         failed: failed - (before?.failed ?? 0),
-        micros: now.micros - (before?.micros ?? 0),
-        latencies: latenciesSince(now, before?.latencies),
+        micros: current.micros - (before?.micros ?? 0),
+        latencies: latenciesSince(current, before?.latencies),
       });
-      this.reported.set(row, {
-        calls: now.calls,
+      this.reported.set(spec, {
+        calls: current.calls,
         failed,
-        micros: now.micros,
-        latencies: now.latencies.slice(),
+        micros: current.micros,
+        latencies: current.latencies.slice(),
       });
     }
     const errors = [...errorTotals]
@@ -63,11 +63,11 @@ export class CommandNews {
  * New calls since `before`, as pairs of a histogram bucket and a count. A blocking command's bucket 0 is left out: its blocking calls count as 0
  * microseconds.
  */
-function latenciesSince(now: CommandTotals, before: Uint32Array | undefined): readonly number[] {
-  const found: number[] = [];
-  for (let place = now.mayWait ? 1 : 0; place < now.latencies.length; place++) {
-    const count = now.latencies[place]! - (before?.[place] ?? 0);
-    if (count > 0) found.push(place, count);
+function latenciesSince(current: CommandTotals, before: Uint32Array | undefined): readonly number[] {
+  const pairs: number[] = [];
+  for (let bucket = current.mayBlock ? 1 : 0; bucket < current.latencies.length; bucket++) {
+    const count = current.latencies[bucket]! - (before?.[bucket] ?? 0);
+    if (count > 0) pairs.push(bucket, count);
   }
-  return found;
+  return pairs;
 }

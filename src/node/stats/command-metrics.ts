@@ -5,23 +5,26 @@
  * it must observe each call separately.
  */
 import { Counter, type Metric, type Registry } from 'prom-client';
-import { LATENCY_PLACES, latencyAt } from '../../util/latency-histogram.js';
-import { CommandNews } from './command-deltas.js';
+import { bucketUpperBound, LATENCY_BUCKETS } from '../../util/latency-histogram.js';
+import { CommandDeltaReader } from './command-deltas.js';
 import type { CommandStats } from './command-stats.js';
 
 /** Exponent of the lowest bound: the bounds go from 128 microseconds to 16 seconds. */
 const FIRST_POWER = 7;
 const LAST_POWER = 24;
-const BOUNDS = Array.from({ length: LAST_POWER - FIRST_POWER + 1 }, (_, at) => 2 ** (FIRST_POWER + at));
+const BUCKET_BOUNDS = Array.from(
+  { length: LAST_POWER - FIRST_POWER + 1 },
+  (_, at) => 2 ** (FIRST_POWER + at),
+);
 
-interface Value {
+interface MetricValue {
   readonly metricName: string;
   readonly labels: Readonly<Record<string, string | number>>;
   readonly value: number;
 }
 
 class CommandTimes {
-  readonly counts = new Float64Array(LATENCY_PLACES);
+  readonly counts = new Float64Array(LATENCY_BUCKETS);
   micros = 0;
   calls = 0;
   failed = 0;
@@ -31,11 +34,11 @@ class CommandTimes {
 export function commandMetrics(registry: Registry, stats: () => CommandStats): void {
   const times = new Map<string, CommandTimes>();
   const errors = new Map<string, number>();
-  let news: CommandNews | undefined;
-  const collectNews = (): void => {
-    news ??= new CommandNews(stats());
-    const { commands, errors: newErrors } = news.take();
-    for (const command of commands) add(times, command);
+  let deltas: CommandDeltaReader | undefined;
+  const collectDeltas = (): void => {
+    deltas ??= new CommandDeltaReader(stats());
+    const { commands, errors: newErrors } = deltas.take();
+    for (const command of commands) addDelta(times, command);
     for (const { code, count } of newErrors) errors.set(code, (errors.get(code) ?? 0) + count);
   };
   const name = 'talus_command_seconds';
@@ -46,8 +49,8 @@ export function commandMetrics(registry: Registry, stats: () => CommandStats): v
       help: 'Time from a request to its answer, by command, except blocking commands such as BLPOP',
     },
     get: () => {
-      collectNews();
-      const values = [...times].flatMap(([command, one]) => valuesOf(name, command, one));
+      collectDeltas();
+      const values = [...times].flatMap(([command, totals]) => histogramValues(name, command, totals));
       return Promise.resolve({ ...histogram, values });
     },
   };
@@ -61,7 +64,7 @@ export function commandMetrics(registry: Registry, stats: () => CommandStats): v
     new Counter({
       ...{ name: metric, help, labelNames: [label], registers: [registry] },
       collect() {
-        collectNews();
+        collectDeltas();
         this.reset();
         for (const [value, count] of read()) this.inc({ [label]: value }, count);
       },
@@ -76,33 +79,38 @@ export function commandMetrics(registry: Registry, stats: () => CommandStats): v
   counter('talus_errors_total', "Errors sent to clients, by the reply's first word", 'code', () => errors);
 }
 
-function add(
+function addDelta(
   times: Map<string, CommandTimes>,
-  command: ReturnType<CommandNews['take']>['commands'][number],
+  command: ReturnType<CommandDeltaReader['take']>['commands'][number],
 ): void {
-  const one = times.get(command.name) ?? new CommandTimes();
-  times.set(command.name, one);
-  one.calls += command.calls;
-  one.failed += command.failed;
-  one.micros += command.micros;
+  const totals = times.get(command.name) ?? new CommandTimes();
+  times.set(command.name, totals);
+  totals.calls += command.calls;
+  totals.failed += command.failed;
+  totals.micros += command.micros;
   // Pairs of numbers: a bucket of util/latency-histogram.ts, and how many calls it has.
   for (let at = 0; at < command.latencies.length; at += 2)
-    one.counts[command.latencies[at]!]! += command.latencies[at + 1]!;
+    totals.counts[command.latencies[at]!]! += command.latencies[at + 1]!;
 }
 
-function valuesOf(name: string, command: string, { counts, micros }: CommandTimes): readonly Value[] {
-  const values: Value[] = [];
-  let below = 0;
-  let place = 0;
-  for (const bound of BOUNDS) {
-    for (; place < LATENCY_PLACES && latencyAt(place) < bound; place++) below += counts[place]!;
-    values.push({ metricName: `${name}_bucket`, labels: { command, le: bound / 1e6 }, value: below });
+function histogramValues(
+  name: string,
+  command: string,
+  { counts, micros }: CommandTimes,
+): readonly MetricValue[] {
+  const values: MetricValue[] = [];
+  let cumulative = 0;
+  let bucket = 0;
+  for (const bound of BUCKET_BOUNDS) {
+    for (; bucket < LATENCY_BUCKETS && bucketUpperBound(bucket) < bound; bucket++)
+      cumulative += counts[bucket]!;
+    values.push({ metricName: `${name}_bucket`, labels: { command, le: bound / 1e6 }, value: cumulative });
   }
-  const all = counts.reduce((sum, count) => sum + count, 0);
+  const total = counts.reduce((sum, count) => sum + count, 0);
   return [
     ...values,
-    { metricName: `${name}_bucket`, labels: { command, le: '+Inf' }, value: all },
+    { metricName: `${name}_bucket`, labels: { command, le: '+Inf' }, value: total },
     { metricName: `${name}_sum`, labels: { command }, value: micros / 1e6 },
-    { metricName: `${name}_count`, labels: { command }, value: all },
+    { metricName: `${name}_count`, labels: { command }, value: total },
   ];
 }

@@ -2,25 +2,30 @@
  * Counters of the commands that clients sent to this node, for INFO and LATENCY: calls, time until the reply, and errors.
  *
  * The time is from the request to its reply, also when another node replied: what a client waits for, without the network to it. For a blocking
- * call it is 0. Bounds: a command's counters take about a kilobyte; error codes are counted up to `CODES_MAX`.
+ * call it is 0. Bounds: a command's counters take about a kilobyte; error codes are counted up to `ERROR_CODES_MAX`.
  */
-import type { Args, CommandRow } from '../../commands/core/command-spec.js';
+import type { Args, CommandSpec } from '../../commands/core/command-spec.js';
 import { isLocal } from '../../commands/core/command-table.js';
-import { mayWait } from '../../commands/core/may-block.js';
+import { mayBlock } from '../../commands/core/may-block.js';
 import type { CallTimes } from '../../commands/server/node-admin.js';
-import type { Answer, Ending } from '../../resp/handler.js';
+import type { Completion, ReplyCallback } from '../../resp/handler.js';
 import type { Reply } from '../../resp/reply.js';
 import type { Env } from '../../runtime/env.js';
-import { LATENCY_PLACES, latencyAt, percentileOf, placeOf } from '../../util/latency-histogram.js';
+import {
+  bucketUpperBound,
+  LATENCY_BUCKETS,
+  latencyBucket,
+  latencyPercentile,
+} from '../../util/latency-histogram.js';
 import type { Caller } from './slow-log.js';
 
 /** Error codes that are counted one by one. Further ones are counted together: users' scripts can make up any. */
-const CODES_MAX = 128;
+const ERROR_CODES_MAX = 128;
 const OTHER_CODES = 'OTHER';
 
 export interface CommandTotals {
   /** Whether the command can block; cached because each call reads it. */
-  readonly mayWait: boolean;
+  readonly mayBlock: boolean;
   readonly calls: number;
   readonly micros: number;
   /** Calls that were refused before they ran. */
@@ -30,7 +35,7 @@ export interface CommandTotals {
   readonly latencies: Uint32Array;
 }
 
-interface Figures extends CommandTotals {
+interface CommandCounters extends CommandTotals {
   calls: number;
   /** Calls without a reply yet. */
   running: number;
@@ -39,41 +44,41 @@ interface Figures extends CommandTotals {
   failed: number;
 }
 
-/** Observes calls: their start while `hearsBegin` is set, and their end if they took `slowMicros` or longer. */
+/** Observes calls: their start while `notifiesCallStart` is set, and their end if they took `slowMicros` or longer. */
 export interface CallWatcher {
-  began(row: CommandRow, argv: Args, caller: Caller): void;
-  /** Called for an EXEC, after `began` was called for each of its commands. */
-  beganTogether(caller: Caller): void;
-  ended(row: CommandRow, micros: number, argv: Args, caller: Caller): void;
+  onCallStart(spec: CommandSpec, argv: Args, caller: Caller): void;
+  /** Called for an EXEC, after `onCallStart` was called for each of its commands. */
+  onExecStart(caller: Caller): void;
+  onCallEnd(spec: CommandSpec, micros: number, argv: Args, caller: Caller): void;
 }
 
-const NO_WATCHER: CallWatcher = { began: () => {}, beganTogether: () => {}, ended: () => {} };
+const NO_WATCHER: CallWatcher = { onCallStart: () => {}, onExecStart: () => {}, onCallEnd: () => {} };
 
 const NO_ARGS: Args = [];
-const NO_CALLER: Caller = { connection: { remoteAddress: '' }, name: '', current: { databaseId: 0 } };
+const NO_CALLER: Caller = { connection: { remoteAddress: '' }, name: '', context: { databaseId: 0 } };
 
 type Section = readonly (readonly [string, string])[];
 
 export class CommandStats {
-  private readonly rows = new Map<CommandRow, Figures>();
+  private readonly countersByCommand = new Map<CommandSpec, CommandCounters>();
   private readonly errors = new Map<string, number>();
   errorCount = 0;
   /** Filters for the watcher, checked here so that most calls never reach it. */
-  hearsBegin = true;
+  notifiesCallStart = true;
   slowMicros = 0;
   /** Number of resets. */
   resets = 0;
 
   constructor(
-    private readonly env: Pick<Env, 'latelyMs' | 'monotonicMs'>,
+    private readonly env: Pick<Env, 'cachedMonotonicMs' | 'monotonicMs'>,
     private readonly watcher = NO_WATCHER,
   ) {}
 
   /** Resets the counters. Running calls are counted when they end. */
   reset(): void {
-    for (const figures of this.rows.values()) {
-      Object.assign(figures, { calls: 0, micros: 0, rejected: 0, failed: 0 });
-      figures.latencies.fill(0);
+    for (const counters of this.countersByCommand.values()) {
+      Object.assign(counters, { calls: 0, micros: 0, rejected: 0, failed: 0 });
+      counters.latencies.fill(0);
     }
     this.errors.clear();
     this.errorCount = 0;
@@ -81,8 +86,8 @@ export class CommandStats {
   }
 
   /** Totals of each command that was called. The objects are live: they go on counting. */
-  get totals(): ReadonlyMap<CommandRow, CommandTotals> {
-    return this.rows;
+  get totals(): ReadonlyMap<CommandSpec, CommandTotals> {
+    return this.countersByCommand;
   }
 
   get errorTotals(): ReadonlyMap<string, number> {
@@ -90,105 +95,106 @@ export class CommandStats {
   }
 
   /** Counts a command that is refused before it runs; `row`: its entry in the command table, if it has one. */
-  rejected(row: CommandRow | undefined, reply: Reply): void {
-    if (row !== undefined) this.figuresOf(row).rejected++;
+  recordRejection(spec: CommandSpec | undefined, reply: Reply): void {
+    if (spec !== undefined) this.countersFor(spec).rejected++;
     this.countError(reply);
   }
 
   /** Counts a call. Its reply must go through the returned function. */
-  called(
-    row: CommandRow,
-    answer: Answer,
+  startCall(
+    spec: CommandSpec,
+    respond: ReplyCallback,
     argv = NO_ARGS,
     caller = NO_CALLER,
     startedAtMs = this.env.monotonicMs(),
-  ): Answer {
-    const figures = this.figuresOf(row);
-    figures.running++;
-    if (this.hearsBegin) this.watcher.began(row, argv, caller);
-    return (ending) => {
-      const tookMs = figures.mayWait && mayWait(row, argv) ? 0 : this.env.monotonicMs() - startedAtMs;
+  ): ReplyCallback {
+    const counters = this.countersFor(spec);
+    counters.running++;
+    if (this.notifiesCallStart) this.watcher.onCallStart(spec, argv, caller);
+    return (completion) => {
+      const tookMs = counters.mayBlock && mayBlock(spec, argv) ? 0 : this.env.monotonicMs() - startedAtMs;
       const micros = Math.max(0, Math.round(tookMs * 1000));
-      figures.running--;
-      this.count(figures, micros, ending);
-      if (micros >= this.slowMicros) this.watcher.ended(row, micros, argv, caller);
-      answer(ending);
+      counters.running--;
+      this.recordCall(counters, micros, completion);
+      if (micros >= this.slowMicros) this.watcher.onCallEnd(spec, micros, argv, caller);
+      respond(completion);
     };
   }
 
   /** Counts a read that was answered synchronously. It reuses the time that the read has just taken, since reading the clock is costly. */
-  answered(row: CommandRow, reply: Reply, argv: Args, caller: Caller, startedAtMs: number): void {
-    if (this.hearsBegin) this.watcher.began(row, argv, caller);
-    const micros = Math.max(0, Math.round((this.env.latelyMs() - startedAtMs) * 1000));
-    this.count(this.figuresOf(row), micros, reply);
-    if (micros >= this.slowMicros) this.watcher.ended(row, micros, argv, caller);
+  recordSyncCall(spec: CommandSpec, reply: Reply, argv: Args, caller: Caller, startedAtMs: number): void {
+    if (this.notifiesCallStart) this.watcher.onCallStart(spec, argv, caller);
+    const micros = Math.max(0, Math.round((this.env.cachedMonotonicMs() - startedAtMs) * 1000));
+    this.recordCall(this.countersFor(spec), micros, reply);
+    if (micros >= this.slowMicros) this.watcher.onCallEnd(spec, micros, argv, caller);
   }
 
   /** Counts the commands of a transaction. Its reply must go through the returned function. Each command gets an equal part of the time. */
-  calledTogether(
-    calls: readonly { readonly row: CommandRow; readonly argv: Args }[],
+  startTransaction(
+    calls: readonly { readonly spec: CommandSpec; readonly argv: Args }[],
     caller: Caller,
   ): (reply: Reply) => Reply {
     const startedAtMs = this.env.monotonicMs();
-    if (this.hearsBegin) {
-      for (const { row, argv } of calls) this.watcher.began(row, argv, caller);
-      this.watcher.beganTogether(caller);
+    if (this.notifiesCallStart) {
+      for (const { spec, argv } of calls) this.watcher.onCallStart(spec, argv, caller);
+      this.watcher.onExecStart(caller);
     }
     return (reply) => {
       if (reply.kind !== 'array') return reply;
       const micros = Math.round(((this.env.monotonicMs() - startedAtMs) * 1000) / calls.length);
-      calls.forEach(({ row }, at) => {
-        this.count(this.figuresOf(row), micros, reply.items[at]);
+      calls.forEach(({ spec }, at) => {
+        this.recordCall(this.countersFor(spec), micros, reply.items[at]);
       });
       return reply;
     };
   }
 
   /** Counts a script's call. Its error is counted only if the script returns it to the client. */
-  calledByScript(row: CommandRow): (reply: Reply) => void {
+  startScriptCall(spec: CommandSpec): (reply: Reply) => void {
     const startedAtMs = this.env.monotonicMs();
     return (reply) => {
       const micros = Math.round((this.env.monotonicMs() - startedAtMs) * 1000);
-      this.add(this.figuresOf(row), micros, reply);
+      this.addToCounters(this.countersFor(spec), micros, reply);
     };
   }
 
-  private count(figures: Figures, micros: number, ending: Ending | undefined): void {
-    this.add(figures, micros, ending);
-    if (ending?.kind === 'error') this.countError(ending);
+  private recordCall(counters: CommandCounters, micros: number, completion: Completion | undefined): void {
+    this.addToCounters(counters, micros, completion);
+    if (completion?.kind === 'error') this.countError(completion);
   }
 
-  private add(figures: Figures, micros: number, ending: Ending | undefined): void {
-    figures.calls++;
-    figures.micros += micros;
-    figures.latencies[placeOf(micros)]!++;
-    if (ending?.kind === 'error') figures.failed++;
+  private addToCounters(counters: CommandCounters, micros: number, completion: Completion | undefined): void {
+    counters.calls++;
+    counters.micros += micros;
+    counters.latencies[latencyBucket(micros)]!++;
+    if (completion?.kind === 'error') counters.failed++;
   }
 
   /** Number of clients that wait for acknowledgements (WAIT). */
-  get waiting(): number {
-    let waiting = 0;
-    for (const [row, { running }] of this.rows)
-      if (isLocal(row) && row.flags.includes('blocking')) waiting += running;
-    return waiting;
+  get waitCommandCount(): number {
+    let waitCommandCount = 0;
+    for (const [spec, { running }] of this.countersByCommand)
+      if (isLocal(spec) && spec.flags.includes('blocking')) waitCommandCount += running;
+    return waitCommandCount;
   }
 
   commandSection(): Section {
-    return this.sorted().map(([name, { calls, micros, rejected, failed }]) => {
-      const each = calls === 0 ? 0 : micros / calls;
-      const times = `calls=${calls},usec=${micros},usec_per_call=${each.toFixed(2)}`;
-      return [`cmdstat_${name}`, `${times},rejected_calls=${rejected},failed_calls=${failed}`];
+    return this.sorted().map(([name, { calls, micros, rejected: recordRejection, failed }]) => {
+      const microsPerCall = calls === 0 ? 0 : micros / calls;
+      const times = `calls=${calls},usec=${micros},usec_per_call=${microsPerCall.toFixed(2)}`;
+      return [`cmdstat_${name}`, `${times},rejected_calls=${recordRejection},failed_calls=${failed}`];
     });
   }
 
   latencySection(percentiles: readonly number[]): Section {
     return this.sorted()
       .filter(([, { calls }]) => calls > 0)
-      .map(([name, figures]) => {
-        const parts = percentiles.map(
-          (part) => `p${part}=${percentileOf(figures.latencies, figures.calls, part).toFixed(3)}`,
+      .map(([name, counters]) => {
+        const fields = percentiles.map(
+          (percentile) =>
+            `p${percentile}=${latencyPercentile(counters.latencies, counters.calls, percentile).toFixed(3)}`,
         );
-        return [`latency_percentiles_usec_${name}`, parts.join(',')];
+        return [`latency_percentiles_usec_${name}`, fields.join(',')];
       });
   }
 
@@ -199,52 +205,54 @@ export class CommandStats {
       commands.some((command) => name === command || name.startsWith(`${command}|`));
     return this.sorted()
       .filter(([name, { calls }]) => calls > 0 && isWanted(name))
-      .map(([command, { calls, latencies }]) => ({ command, calls, below: cumulative(latencies) }));
+      .map(([command, { calls, latencies }]) => ({ command, calls, cumulativeCalls: cumulative(latencies) }));
   }
 
   errorSection(): Section {
-    return [...this.errors].sort(byName).map(([code, count]) => [`errorstat_${code}`, `count=${count}`]);
+    return [...this.errors]
+      .sort(byName)
+      .map(([code, recordCall]) => [`errorstat_${code}`, `count=${recordCall}`]);
   }
 
-  private figuresOf(row: CommandRow): Figures {
-    let figures = this.rows.get(row);
-    if (figures === undefined) {
-      const latencies = new Uint32Array(LATENCY_PLACES);
-      const isWaiting = row.flags.includes('blocking');
-      figures = { mayWait: isWaiting, calls: 0, running: 0, micros: 0, rejected: 0, failed: 0, latencies };
-      this.rows.set(row, figures);
+  private countersFor(spec: CommandSpec): CommandCounters {
+    let counters = this.countersByCommand.get(spec);
+    if (counters === undefined) {
+      const latencies = new Uint32Array(LATENCY_BUCKETS);
+      const isBlocking = spec.flags.includes('blocking');
+      counters = { mayBlock: isBlocking, calls: 0, running: 0, micros: 0, rejected: 0, failed: 0, latencies };
+      this.countersByCommand.set(spec, counters);
     }
-    return figures;
+    return counters;
   }
 
   private countError(reply: Reply): void {
     if (reply.kind !== 'error') return;
     this.errorCount++;
     const [code = ''] = reply.text.split(' ', 1);
-    const counted = this.errors.has(code) || this.errors.size < CODES_MAX ? code : OTHER_CODES;
-    this.errors.set(counted, (this.errors.get(counted) ?? 0) + 1);
+    const countedCode = this.errors.has(code) || this.errors.size < ERROR_CODES_MAX ? code : OTHER_CODES;
+    this.errors.set(countedCode, (this.errors.get(countedCode) ?? 0) + 1);
   }
 
-  private sorted(): [string, Figures][] {
-    return [...this.rows]
-      .filter(([, { calls, rejected }]) => calls + rejected > 0)
-      .map(([row, figures]): [string, Figures] => [row.name, figures])
+  private sorted(): [string, CommandCounters][] {
+    return [...this.countersByCommand]
+      .filter(([, { calls, rejected: recordRejection }]) => calls + recordRejection > 0)
+      .map(([spec, counters]): [string, CommandCounters] => [spec.name, counters])
       .sort(byName);
   }
 }
 
-function byName([one]: readonly [string, unknown], [other]: readonly [string, unknown]): number {
-  return one < other ? -1 : 1;
+function byName([a]: readonly [string, unknown], [b]: readonly [string, unknown]): number {
+  return a < b ? -1 : 1;
 }
 
 /** Cumulative call counts at powers of two, leaving out those that add no calls. */
 function cumulative(latencies: Uint32Array): [micros: number, calls: number][] {
   const below: [number, number][] = [];
   let calls = 0;
-  latencies.forEach((count, place) => {
+  latencies.forEach((count, bucket) => {
     if (count === 0) return;
     calls += count;
-    const micros = 2 ** Math.ceil(Math.log2(latencyAt(place) + 1));
+    const micros = 2 ** Math.ceil(Math.log2(bucketUpperBound(bucket) + 1));
     if (below.at(-1)?.[0] === micros) below.pop();
     below.push([micros, calls]);
   });

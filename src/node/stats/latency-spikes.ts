@@ -1,7 +1,7 @@
 /**
  * Calls that took `latency-monitor-threshold` or longer, for LATENCY: the longest of each class in each second, the newest `SPIKES_MAX`.
  */
-import type { Spike, SpikeSeries, Spikes } from '../../commands/server/node-admin.js';
+import type { LatencyMonitorView, LatencySpike, SpikeSeries } from '../../commands/server/node-admin.js';
 
 const SPIKES_MAX = 160;
 
@@ -11,11 +11,11 @@ export interface LatencySettings {
 }
 
 interface Series {
-  mostMs: number;
-  readonly spikes: Spike[];
+  maxMs: number;
+  readonly spikes: LatencySpike[];
 }
 
-export class LatencySpikes implements Spikes {
+export class LatencySpikes implements LatencyMonitorView {
   private readonly events = new Map<string, Series>();
 
   constructor(
@@ -28,7 +28,7 @@ export class LatencySpikes implements Spikes {
   }
 
   series(): readonly SpikeSeries[] {
-    return [...this.events].map(([event, { mostMs, spikes }]) => ({ event, mostMs, spikes }));
+    return [...this.events].map(([event, { maxMs, spikes }]) => ({ event, maxMs, spikes }));
   }
 
   reset(events: readonly string[] = [...this.events.keys()]): number {
@@ -40,9 +40,9 @@ export class LatencySpikes implements Spikes {
     if (this.thresholdMs === 0 || tookMs < this.thresholdMs) return;
     const ms = Math.round(tookMs);
     const atSeconds = Math.floor(this.wallMs() / 1000);
-    const series = this.events.get(event) ?? { mostMs: 0, spikes: [] };
+    const series = this.events.get(event) ?? { maxMs: 0, spikes: [] };
     this.events.set(event, series);
-    series.mostMs = Math.max(series.mostMs, ms);
+    series.maxMs = Math.max(series.maxMs, ms);
     const { spikes } = series;
     const last = spikes.at(-1);
     if (last?.atSeconds !== atSeconds) spikes.push({ atSeconds, ms });

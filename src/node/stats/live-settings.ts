@@ -4,17 +4,17 @@
  * A setting that can't be changed may be "set" to its present value: tools that write a whole configuration do so.
  */
 import { CommandError } from '../../commands/core/command-spec.js';
-import { sizeOf } from '../../runtime/config-parsing.js';
-import { EventClasses, lettersOf } from '../pubsub/keyspace-events.js';
+import { parseSize } from '../../runtime/config-parsing.js';
+import { KeyspaceEventConfig, parseEventClasses } from '../pubsub/keyspace-events.js';
 
 /** Checks a value and returns the function that sets it. Throws an Error with Redis' words for an invalid value. */
-type Read = (text: string) => () => void;
+type Parse = (text: string) => () => void;
 
 export interface LiveSetting {
   /** The value as CONFIG GET shows it. */
-  show(): string;
+  format(): string;
   /** Checks a new value; the returned function sets it. */
-  readonly read: Read;
+  readonly parse: Parse;
 }
 
 export const PERCENTILES_DEFAULT: readonly number[] = [50, 99, 99.9];
@@ -41,91 +41,95 @@ export class LiveSettings {
   clusterSlotStatsEnabled = false;
   logLevel: (typeof LOG_LEVELS)[number] = 'info';
   /** Classes of key events; CONFIG SET changes them for the whole cluster. */
-  readonly keyEvents: EventClasses;
+  readonly keyEvents: KeyspaceEventConfig;
   private readonly byName: ReadonlyMap<string, LiveSetting>;
 
   /** `start`: the node's configuration. `changed` runs after each change. */
   constructor(
-    start: Readonly<Record<string, unknown>>,
-    private readonly changed: () => void = () => {},
+    config: Readonly<Record<string, unknown>>,
+    private readonly onChange: () => void = () => {},
   ) {
-    for (const key of NUMBERS) if (typeof start[key] === 'number') this[key] = start[key];
-    for (const key of SWITCHES) if (typeof start[key] === 'boolean') this[key] = start[key];
-    this.logLevel = LOG_LEVELS.find((level) => level === start.logLevel) ?? this.logLevel;
-    this.keyEvents = new EventClasses(start.notifyKeyspaceEvents as string | undefined);
-    const maxClients = this.whole('maxClients', 1, MAX_CLIENTS_MAX);
+    for (const key of NUMBER_SETTINGS) if (typeof config[key] === 'number') this[key] = config[key];
+    for (const key of BOOLEAN_SETTINGS) if (typeof config[key] === 'boolean') this[key] = config[key];
+    this.logLevel = LOG_LEVELS.find((level) => level === config.logLevel) ?? this.logLevel;
+    this.keyEvents = new KeyspaceEventConfig(config.notifyKeyspaceEvents as string | undefined);
+    const maxClients = this.integerSetting('maxClients', 1, MAX_CLIENTS_MAX);
     this.byName = new Map<string, LiveSetting>([
-      ['slowlog-log-slower-than', this.whole('slowlogLogSlowerThan', -1)],
-      ['slowlog-max-len', this.whole('slowlogMaxLen', 0)],
-      ['acllog-max-len', this.whole('acllogMaxLen', 0)],
-      ['latency-monitor-threshold', this.whole('latencyMonitorThreshold', 0)],
-      ['latency-tracking', this.onOrOff('latencyTracking')],
-      ['latency-tracking-info-percentiles', this.percentiles()],
-      ['notify-keyspace-events', this.eventClasses()],
+      ['slowlog-log-slower-than', this.integerSetting('slowlogLogSlowerThan', -1)],
+      ['slowlog-max-len', this.integerSetting('slowlogMaxLen', 0)],
+      ['acllog-max-len', this.integerSetting('acllogMaxLen', 0)],
+      ['latency-monitor-threshold', this.integerSetting('latencyMonitorThreshold', 0)],
+      ['latency-tracking', this.booleanSetting('latencyTracking')],
+      ['latency-tracking-info-percentiles', this.percentilesSetting()],
+      ['notify-keyspace-events', this.keyspaceEventsSetting()],
       ['max-clients', maxClients],
       ['maxclients', maxClients],
-      ['tracking-table-max-keys', this.whole('trackingTableMaxKeys', 1)],
-      ['timeout', this.whole('timeout', 0, 2 ** 31 - 1)],
-      ['subscriber-output-buffer-max', this.size('subscriberOutputBufferMax', 64 * 1024)],
+      ['tracking-table-max-keys', this.integerSetting('trackingTableMaxKeys', 1)],
+      ['timeout', this.integerSetting('timeout', 0, 2 ** 31 - 1)],
+      ['subscriber-output-buffer-max', this.sizeSetting('subscriberOutputBufferMax', 64 * 1024)],
       // The pool can't grow beyond its size at the start: the process has no more memory.
-      ['pool-bytes', this.size('poolBytes', MIB, this.poolBytes)],
-      ['snapshot-bytes-per-second', this.size('snapshotBytesPerSecond', MIB)],
-      ['verify-bytes-per-second', this.size('verifyBytesPerSecond', 0)],
-      ['protected-mode', this.onOrOff('protectedMode')],
-      ['cluster-slot-stats-enabled', this.onOrOff('clusterSlotStatsEnabled')],
-      ['log-level', this.levels()],
+      ['pool-bytes', this.sizeSetting('poolBytes', MIB, this.poolBytes)],
+      ['snapshot-bytes-per-second', this.sizeSetting('snapshotBytesPerSecond', MIB)],
+      ['verify-bytes-per-second', this.sizeSetting('verifyBytesPerSecond', 0)],
+      ['protected-mode', this.booleanSetting('protectedMode')],
+      ['cluster-slot-stats-enabled', this.booleanSetting('clusterSlotStatsEnabled')],
+      ['log-level', this.logLevelSetting()],
     ]);
   }
 
   /** The shortest duration that SLOWLOG or LATENCY records. */
   get slowMicros(): number {
-    const { slowlogLogSlowerThan: slower, latencyMonitorThreshold: thresholdMs } = this;
+    const { slowlogLogSlowerThan: slowLogMicros, latencyMonitorThreshold: thresholdMs } = this;
     return Math.min(
-      slower < 0 ? Number.POSITIVE_INFINITY : slower,
+      slowLogMicros < 0 ? Number.POSITIVE_INFINITY : slowLogMicros,
       thresholdMs === 0 ? Number.POSITIVE_INFINITY : thresholdMs * 1000,
     );
   }
 
   /** Settings that CONFIG GET shows in place of the configuration's, and in addition to them. */
-  shown(): readonly (readonly [string, string])[] {
-    return [...this.byName].map(([name, setting]) => [name, setting.show()] as const);
+  entries(): readonly (readonly [string, string])[] {
+    return [...this.byName].map(([name, setting]) => [name, setting.format()] as const);
   }
 
   /** Changes settings. `known`: everything that CONFIG GET shows. */
   change(
     changes: readonly (readonly [name: string, value: string])[],
-    known: ReadonlyMap<string, string>,
+    currentValues: ReadonlyMap<string, string>,
   ): void {
     const names = changes.map(([given]) => given.toLowerCase());
-    const apply = changes.map(([given, value]) => {
+    const setters = changes.map(([given, value]) => {
       const name = given.toLowerCase();
-      const now = known.get(name);
-      if (now === undefined) {
+      const currentValue = currentValues.get(name);
+      if (currentValue === undefined) {
         throw new CommandError(`ERR Unknown option or number of arguments for CONFIG SET - '${given}'`);
       }
       try {
         if (names.indexOf(name) !== names.lastIndexOf(name)) throw new Error('duplicate parameter');
         const setting = this.byName.get(name);
-        if (setting !== undefined) return setting.read(value);
-        if (value !== now) throw new Error("can't set immutable config");
+        if (setting !== undefined) return setting.parse(value);
+        if (value !== currentValue) throw new Error("can't set immutable config");
         return () => {};
-      } catch (why) {
+      } catch (error) {
         const about = `(possibly related to argument '${given}')`;
-        throw new CommandError(`ERR CONFIG SET failed ${about} - ${(why as Error).message}`);
+        throw new CommandError(`ERR CONFIG SET failed ${about} - ${(error as Error).message}`);
       }
     });
-    for (const one of apply) one();
-    this.changed();
+    for (const setter of setters) setter();
+    this.onChange();
   }
 
-  private whole(field: (typeof NUMBERS)[number], least: number, most = Number.MAX_SAFE_INTEGER): LiveSetting {
+  private integerSetting(
+    field: (typeof NUMBER_SETTINGS)[number],
+    min: number,
+    max = Number.MAX_SAFE_INTEGER,
+  ): LiveSetting {
     return {
-      show: () => String(this[field]),
-      read: (text) => {
+      format: () => String(this[field]),
+      parse: (text) => {
         if (!/^-?\d{1,18}$/.test(text)) throw new Error("argument couldn't be parsed into an integer");
         const value = Number(text);
-        if (value < least || value > most)
-          throw new Error(`argument must be between ${least} and ${most} inclusive`);
+        if (value < min || value > max)
+          throw new Error(`argument must be between ${min} and ${max} inclusive`);
         return () => {
           this[field] = value;
         };
@@ -133,48 +137,48 @@ export class LiveSettings {
     };
   }
 
-  private eventClasses(): LiveSetting {
+  private keyspaceEventsSetting(): LiveSetting {
     return {
-      show: () => this.keyEvents.text,
-      read: (text) => {
-        if (lettersOf(text) === undefined)
+      format: () => this.keyEvents.text,
+      parse: (text) => {
+        if (parseEventClasses(text) === undefined)
           throw new Error("Invalid event class character. Use 'Ag$lshzxeKEtmdn'.");
-        return () => this.keyEvents.choose(text);
+        return () => this.keyEvents.setClusterWide(text);
       },
     };
   }
 
   /** A setting in bytes, also written like `64mb`. */
-  private size(field: (typeof NUMBERS)[number], least: number, most?: number): LiveSetting {
-    const { show, read } = this.whole(field, least, most);
+  private sizeSetting(field: (typeof NUMBER_SETTINGS)[number], min: number, max?: number): LiveSetting {
+    const { format, parse } = this.integerSetting(field, min, max);
     return {
-      show,
-      read: (text) => {
-        const bytes = sizeOf(text);
+      format,
+      parse: (text) => {
+        const bytes = parseSize(text);
         if (bytes === undefined) throw new Error('argument must be a memory value');
-        return read(String(bytes));
+        return parse(String(bytes));
       },
     };
   }
 
-  private onOrOff(field: (typeof SWITCHES)[number]): LiveSetting {
+  private booleanSetting(field: (typeof BOOLEAN_SETTINGS)[number]): LiveSetting {
     return {
-      show: () => (this[field] ? 'yes' : 'no'),
-      read: (text) => {
-        const word = text.toLowerCase();
-        if (word !== 'yes' && word !== 'no') throw new Error("argument must be 'yes' or 'no'");
+      format: () => (this[field] ? 'yes' : 'no'),
+      parse: (text) => {
+        const token = text.toLowerCase();
+        if (token !== 'yes' && token !== 'no') throw new Error("argument must be 'yes' or 'no'");
         return () => {
-          this[field] = word === 'yes';
+          this[field] = token === 'yes';
         };
       },
     };
   }
 
-  private levels(): LiveSetting {
+  private logLevelSetting(): LiveSetting {
     return {
-      show: () => this.logLevel,
-      read: (text) => {
-        const level = LOG_LEVELS.find((one) => one === text.toLowerCase());
+      format: () => this.logLevel,
+      parse: (text) => {
+        const level = LOG_LEVELS.find((candidate) => candidate === text.toLowerCase());
         if (level === undefined)
           throw new Error(`argument(s) must be one of the following: ${LOG_LEVELS.join(', ')}`);
         return () => {
@@ -184,14 +188,15 @@ export class LiveSettings {
     };
   }
 
-  private percentiles(): LiveSetting {
+  private percentilesSetting(): LiveSetting {
     const name = 'latency-tracking-info-percentiles';
     return {
-      show: () => this.latencyPercentiles.join(' '),
-      read: (text) => {
-        const parts = text.split(' ').filter((word) => word !== '');
-        if (!parts.every((word) => /^\d+(\.\d+)?$/.test(word))) throw new Error(`Invalid ${name} parameters`);
-        const values = parts.map(Number);
+      format: () => this.latencyPercentiles.join(' '),
+      parse: (text) => {
+        const tokens = text.split(' ').filter((token) => token !== '');
+        if (!tokens.every((token) => /^\d+(\.\d+)?$/.test(token)))
+          throw new Error(`Invalid ${name} parameters`);
+        const values = tokens.map(Number);
         if (values.some((value) => value > 100))
           throw new Error(`${name} parameters should sit between [0.0,100.0]`);
         return () => {
@@ -203,7 +208,7 @@ export class LiveSettings {
 }
 
 /** Names of the settings in the node's configuration. */
-const NUMBERS = [
+const NUMBER_SETTINGS = [
   'slowlogLogSlowerThan',
   'slowlogMaxLen',
   'latencyMonitorThreshold',
@@ -216,4 +221,4 @@ const NUMBERS = [
   'verifyBytesPerSecond',
   'poolBytes',
 ] as const;
-const SWITCHES = ['latencyTracking', 'protectedMode', 'clusterSlotStatsEnabled'] as const;
+const BOOLEAN_SETTINGS = ['latencyTracking', 'protectedMode', 'clusterSlotStatsEnabled'] as const;

@@ -7,89 +7,92 @@
 
 import type { PossibleCut } from '../../cluster/activity.js';
 import {
-  CUT_BYTES_MAX,
-  compared,
-  earlierOf,
+  comparePositions,
   type Interval,
   isBefore,
   isByName,
   isWithin,
-  laterOf,
+  maxPosition,
+  minPosition,
   type Position,
   positionOfKey,
+  SPLIT_KEY_BYTES_MAX,
 } from '../../slot/model/position.js';
-import { unpacked } from '../../util/bytes.js';
+import { fromLatin1 } from '../../util/bytes.js';
 
 /** Samples that are kept: the newest. */
-const USES_MAX = 512;
+const SAMPLES_MAX = 512;
 /** Samples in a second, so that the kept ones cover some seconds. */
-const USES_A_SECOND = 64;
-const CUTS_MAX = 32;
+const SAMPLES_PER_SECOND = 64;
+const SPLIT_CANDIDATES_MAX = 32;
 
-export interface Use {
+export interface KeySpan {
   readonly from: Position;
   readonly to: Position;
 }
 
-export class SampledUses {
-  private readonly uses: Use[] = [];
+export class LoadSplitSampler {
+  private readonly samples: KeySpan[] = [];
   private oldest = 0;
   /** Uses since the last sampled one. */
-  private unseen = 0;
+  private requestsSinceSample = 0;
   /** One use in so many is sampled. */
-  private oneIn = 1;
+  private sampleInterval = 1;
   /** Commands left in the current use; 0: the next command begins a new one. */
-  private runsLeft = 0;
+  private commandsLeft = 0;
   private isSampled = false;
-  private use: Use | undefined;
+  private currentSpan: KeySpan | undefined;
 
-  constructor(private readonly byName: boolean) {}
+  constructor(private readonly isByRange: boolean) {}
 
   /** Sets the interval between samples. It is odd, so that clients that repeat a few commands in turn are not always sampled at the same one. */
-  pace(commandsPerSecond: number): void {
-    this.oneIn = Math.floor(commandsPerSecond / USES_A_SECOND) | 1;
+  adjustRate(commandsPerSecond: number): void {
+    this.sampleInterval = Math.floor(commandsPerSecond / SAMPLES_PER_SECOND) | 1;
   }
 
   /** Called when a transaction of `runs` commands begins, also when it has to begin again. */
-  begin(runs: number): void {
-    this.runsLeft = runs;
-    this.use = undefined;
-    this.unseen++;
-    this.isSampled = this.unseen >= this.oneIn;
-    if (this.isSampled) this.unseen = 0;
+  beginRequest(commandCount: number): void {
+    this.commandsLeft = commandCount;
+    this.currentSpan = undefined;
+    this.requestsSinceSample++;
+    this.isSampled = this.requestsSinceSample >= this.sampleInterval;
+    if (this.isSampled) this.requestsSinceSample = 0;
   }
 
   /** To be called before a command runs. False: it isn't sampled, and `ended` must not be called. */
-  beginRun(): boolean {
-    if (this.runsLeft === 0) this.begin(1);
+  beginCommand(): boolean {
+    if (this.commandsLeft === 0) this.beginRequest(1);
     if (this.isSampled) return true;
-    this.runsLeft--;
+    this.commandsLeft--;
     return false;
   }
 
   /** Adds keys to the current sample: a command's own, or those of a call that a script makes. */
-  touched(keysOf: () => readonly Buffer[]): void {
+  addKeys(getKeys: () => readonly Buffer[]): void {
     if (!this.isSampled) return;
-    for (const key of keysOf()) {
-      const position = positionOfKey(key.subarray(0, this.byName ? CUT_BYTES_MAX : key.length), this.byName);
-      const { from, to } = this.use ?? { from: position, to: position };
-      this.use = { from: earlierOf(from, position), to: laterOf(to, position) };
+    for (const key of getKeys()) {
+      const position = positionOfKey(
+        key.subarray(0, this.isByRange ? SPLIT_KEY_BYTES_MAX : key.length),
+        this.isByRange,
+      );
+      const { from, to } = this.currentSpan ?? { from: position, to: position };
+      this.currentSpan = { from: minPosition(from, position), to: maxPosition(to, position) };
     }
   }
 
   /** To be called after a sampled command has run. */
-  ended(): void {
-    this.runsLeft--;
-    if (this.runsLeft > 0 || this.use === undefined) return;
-    this.uses[this.oldest] = this.use;
-    this.oldest = (this.oldest + 1) % USES_MAX;
-    this.use = undefined;
+  endCommand(): void {
+    this.commandsLeft--;
+    if (this.commandsLeft > 0 || this.currentSpan === undefined) return;
+    this.samples[this.oldest] = this.currentSpan;
+    this.oldest = (this.oldest + 1) % SAMPLES_MAX;
+    this.currentSpan = undefined;
   }
 
   /** Possible cuts of a slot that has this interval now. */
-  cuts(interval: Interval): readonly PossibleCut[] {
-    const inOrder = [...this.uses.slice(this.oldest), ...this.uses.slice(0, this.oldest)];
-    return possibleCuts(inOrder, interval);
+  splitCandidates(interval: Interval): readonly PossibleCut[] {
+    const inOrder = [...this.samples.slice(this.oldest), ...this.samples.slice(0, this.oldest)];
+    return findSplitCandidates(inOrder, interval);
   }
 }
 
@@ -99,21 +102,23 @@ export class SampledUses {
  * The places come from the older half of the samples, and the newer half is counted. So with ascending keys all counted uses lie right of every
  * place, which shows that no cut would share the load. Uses outside the interval date from before a split, and are left out.
  */
-export function possibleCuts(inOrder: readonly Use[], interval: Interval): readonly PossibleCut[] {
-  const own = inOrder.filter(({ from, to }) => isWithin(from, interval) && isWithin(to, interval));
-  const half = Math.floor(own.length / 2);
-  const [older, counted] = [own.slice(0, half), own.slice(half)];
+export function findSplitCandidates(inOrder: readonly KeySpan[], interval: Interval): readonly PossibleCut[] {
+  const inRange = inOrder.filter(({ from, to }) => isWithin(from, interval) && isWithin(to, interval));
+  const half = Math.floor(inRange.length / 2);
+  const [older, counted] = [inRange.slice(0, half), inRange.slice(half)];
   // Take both ends: if all uses begin with the same key, only a cut after it shows that they span more.
-  const ends = older.flatMap(({ from, to }) => [from, to]).sort(compared);
-  const places = new Set<Position>();
-  for (let part = 1; part <= CUTS_MAX; part++) {
-    const place = ends[Math.floor((part * (ends.length - 1)) / CUTS_MAX)];
-    if (place !== undefined && isBefore(interval.from, place)) places.add(place);
+  const endpoints = older.flatMap(({ from, to }) => [from, to]).sort(comparePositions);
+  const positions = new Set<Position>();
+  for (let part = 1; part <= SPLIT_CANDIDATES_MAX; part++) {
+    const position = endpoints[Math.floor((part * (endpoints.length - 1)) / SPLIT_CANDIDATES_MAX)];
+    if (position !== undefined && isBefore(interval.from, position)) positions.add(position);
   }
-  return [...places].map((place) => {
-    const left = counted.filter(({ to }) => isBefore(to, place)).length;
-    const right = counted.filter(({ from }) => !isBefore(from, place)).length;
-    const at = isByName(place) ? { at: 0, atKey: unpacked(place) } : { at: place, atKey: new Uint8Array() };
+  return [...positions].map((position) => {
+    const left = counted.filter(({ to }) => isBefore(to, position)).length;
+    const right = counted.filter(({ from }) => !isBefore(from, position)).length;
+    const at = isByName(position)
+      ? { at: 0, atKey: fromLatin1(position) }
+      : { at: position, atKey: new Uint8Array() };
     return { ...at, left, right, across: counted.length - left - right };
   });
 }

@@ -3,7 +3,7 @@ import type { Port } from '../config/port.js';
 import type { Counters } from './rates.js';
 
 /** Figures that the process knows and the node does not. */
-export interface ProcessFigures {
+export interface ProcessStats {
   readonly pid: number;
   /** Name and version of the operating system, and the processor type. */
   readonly system: string;
@@ -17,7 +17,7 @@ export interface ProcessFigures {
   /** Bytes that V8 has allocated, and that it has reserved for that. */
   heap(): { readonly allocatedBytes: number; readonly activeBytes: number };
   /** Turns of the event loop since the start, and how long it was busy in them. */
-  loop(): { readonly turns: number; readonly busyMs: number };
+  loop(): { readonly iterations: number; readonly busyMs: number };
   /** Processor time used since the start, in microseconds. */
   cpu(): { readonly user: number; readonly system: number };
   /** Time that the machine's cores had nothing to do, all together, since it started. */

@@ -10,12 +10,12 @@ export interface Counters {
 
 const WINDOW_SECONDS = 1;
 
-interface Moment {
+interface Sample {
   readonly seconds: number;
   readonly counters: Counters;
 }
 
-const NONE: Counters = {
+const ZERO_COUNTERS: Counters = {
   connectionsAccepted: 0,
   connectionsRejected: 0,
   requests: 0,
@@ -24,7 +24,7 @@ const NONE: Counters = {
 };
 
 export class Rates {
-  private before: Moment = { seconds: 0, counters: NONE };
+  private before: Sample = { seconds: 0, counters: ZERO_COUNTERS };
   private last = this.before;
 
   perSecond(counters: Counters, seconds: number): Pick<Counters, 'requests' | 'bytesReceived' | 'bytesSent'> {
@@ -32,9 +32,9 @@ export class Rates {
       this.before = this.last;
       this.last = { seconds, counters };
     }
-    const passed = Math.max(seconds - this.before.seconds, Number.MIN_VALUE);
-    const rate = (of: 'requests' | 'bytesReceived' | 'bytesSent'): number =>
-      (counters[of] - this.before.counters[of]) / passed;
+    const elapsed = Math.max(seconds - this.before.seconds, Number.MIN_VALUE);
+    const rate = (field: 'requests' | 'bytesReceived' | 'bytesSent'): number =>
+      (counters[field] - this.before.counters[field]) / elapsed;
     return {
       requests: rate('requests'),
       bytesReceived: rate('bytesReceived'),

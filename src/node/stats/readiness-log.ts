@@ -4,18 +4,18 @@
 import { type Env, every, type Timer } from '../../runtime/env.js';
 
 /** Interval between two checks, long enough that most elections are not logged. */
-const CHECK_MS = 3000;
+const CHECK_INTERVAL_MS = 3000;
 
-export class WaitingLog {
-  private said = '';
+export class ReadinessLog {
+  private lastLogged = '';
   private readonly timer: Timer;
 
   constructor(
     private readonly env: Env,
     /** What the node waits for, in words; empty: nothing. */
-    private readonly waiting: () => string,
+    private readonly describeWait: () => string,
   ) {
-    this.timer = every(env, CHECK_MS, () => this.logChange());
+    this.timer = every(env, CHECK_INTERVAL_MS, () => this.logChange());
   }
 
   close(): void {
@@ -23,9 +23,9 @@ export class WaitingLog {
   }
 
   private logChange(): void {
-    const what = this.waiting();
-    if (what === this.said) return;
-    this.said = what;
+    const what = this.describeWait();
+    if (what === this.lastLogged) return;
+    this.lastLogged = what;
     if (what === '') this.env.log.info('waits for nothing any more', {});
     else this.env.log.info('waiting', { what });
   }

@@ -7,7 +7,7 @@ import { HASH_SLOTS, hash14 } from '../../slot/model/hash-slot.js';
 import type { CommandCost, CostWatcher } from './command-costs.js';
 
 /** Figures for each hash slot: microseconds, bytes in, bytes out. */
-const FIGURES = 3;
+const COUNTERS_PER_HASH_SLOT = 3;
 
 export class SlotCosts implements CostWatcher, HashSlotCosts {
   /** Figures by table: 384 KiB each. */
@@ -19,25 +19,25 @@ export class SlotCosts implements CostWatcher, HashSlotCosts {
     return this.settings.clusterSlotStatsEnabled;
   }
 
-  ran({ tableId, keys, micros, bytesIn, bytesOut }: CommandCost): void {
+  record({ tableId, keys, micros, bytesIn, bytesOut }: CommandCost): void {
     if (tableId === undefined) return;
     const hashSlot = hash14(keys[0]!);
     for (let at = 1; at < keys.length; at++) if (hash14(keys[at]!) !== hashSlot) return;
-    let figures = this.tables.get(tableId);
-    if (figures === undefined) {
-      figures = new Float64Array(HASH_SLOTS * FIGURES);
-      this.tables.set(tableId, figures);
+    let counters = this.tables.get(tableId);
+    if (counters === undefined) {
+      counters = new Float64Array(HASH_SLOTS * COUNTERS_PER_HASH_SLOT);
+      this.tables.set(tableId, counters);
     }
-    const at = hashSlot * FIGURES;
-    figures[at]! += micros;
-    figures[at + 1]! += bytesIn;
-    figures[at + 2]! += bytesOut;
+    const at = hashSlot * COUNTERS_PER_HASH_SLOT;
+    counters[at]! += micros;
+    counters[at + 1]! += bytesIn;
+    counters[at + 2]! += bytesOut;
   }
 
-  of(tableId: number, hashSlot: number): HashSlotCost {
-    const figures = this.tables.get(tableId);
-    const figure = (offset: number): number => figures?.[hashSlot * FIGURES + offset] ?? 0;
-    return { micros: Math.floor(figure(0)), bytesIn: figure(1), bytesOut: figure(2) };
+  get(tableId: number, hashSlot: number): HashSlotCost {
+    const counters = this.tables.get(tableId);
+    const counter = (offset: number): number => counters?.[hashSlot * COUNTERS_PER_HASH_SLOT + offset] ?? 0;
+    return { micros: Math.floor(counter(0)), bytesIn: counter(1), bytesOut: counter(2) };
   }
 
   reset(): void {

@@ -3,10 +3,10 @@
  */
 import type { Args } from '../../commands/core/command-spec.js';
 import type { SlowCall, SlowCalls } from '../../commands/server/node-admin.js';
-import { withoutSecrets } from '../../commands/server/secrets.js';
+import { redactSecrets } from '../../commands/server/secrets.js';
 
-const WORDS_MAX = 32;
-const WORD_BYTES_MAX = 128;
+const ARGS_MAX = 32;
+const ARG_BYTES_MAX = 128;
 
 export interface SlowLogSettings {
   /** Microseconds; negative: nothing is logged. */
@@ -18,7 +18,7 @@ export interface SlowLogSettings {
 export interface Caller {
   readonly connection: { readonly remoteAddress: string };
   readonly name: string;
-  readonly current: { readonly databaseId: number };
+  readonly context: { readonly databaseId: number };
 }
 
 export class SlowLog implements SlowCalls {
@@ -46,28 +46,28 @@ export class SlowLog implements SlowCalls {
 
   /** Records a call that has ended, if it was slow. `name`: the command's name. */
   record(name: string, micros: number, argv: Args, caller: Caller): void {
-    const { slowlogLogSlowerThan: slower, slowlogMaxLen: most } = this.settings;
-    if (slower < 0 || micros < slower || most === 0) return;
+    const { slowlogLogSlowerThan: thresholdMicros, slowlogMaxLen: maxLength } = this.settings;
+    if (thresholdMicros < 0 || micros < thresholdMicros || maxLength === 0) return;
     this.calls.push({
       id: this.nextId++,
       atMs: this.wallMs(),
       micros,
-      words: shortened(withoutSecrets(name, argv)),
+      args: truncateArgs(redactSecrets(name, argv)),
       address: caller.connection.remoteAddress,
       clientName: caller.name,
     });
-    if (this.calls.length >= most * 2) this.calls = this.calls.slice(-most);
+    if (this.calls.length >= maxLength * 2) this.calls = this.calls.slice(-maxLength);
   }
 }
 
 /** The arguments, shortened as in Redis, with notes of how much is left out. They are copies, so that no large request is kept in memory. */
-function shortened(argv: Args): Args {
-  const shown = argv.length > WORDS_MAX ? argv.slice(0, WORDS_MAX - 1) : argv;
-  const words = shown.map((word) => {
-    if (word.length <= WORD_BYTES_MAX) return Buffer.from(word);
-    const rest = Buffer.from(`... (${word.length - WORD_BYTES_MAX} more bytes)`);
-    return Buffer.concat([word.subarray(0, WORD_BYTES_MAX), rest]);
+function truncateArgs(argv: Args): Args {
+  const retained = argv.length > ARGS_MAX ? argv.slice(0, ARGS_MAX - 1) : argv;
+  const args = retained.map((arg) => {
+    if (arg.length <= ARG_BYTES_MAX) return Buffer.from(arg);
+    const suffix = Buffer.from(`... (${arg.length - ARG_BYTES_MAX} more bytes)`);
+    return Buffer.concat([arg.subarray(0, ARG_BYTES_MAX), suffix]);
   });
-  const left = argv.length - shown.length;
-  return left === 0 ? words : [...words, Buffer.from(`... (${left} more arguments)`)];
+  const omitted = argv.length - retained.length;
+  return omitted === 0 ? args : [...args, Buffer.from(`... (${omitted} more arguments)`)];
 }

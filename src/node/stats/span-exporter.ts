@@ -4,12 +4,12 @@
  * When a collector is slow or can't be reached, only spans are lost: the queue is bounded, and is sent once a second.
  */
 import type { Env } from '../../runtime/env.js';
-import type { Span, TracesWorld } from '../trace-sink.js';
+import type { Span, TraceSink } from '../trace-sink.js';
 
-const EVERY_MS = 1000;
-const WAITING_MAX = 8192;
+const EXPORT_INTERVAL_MS = 1000;
+const QUEUED_SPANS_MAX = 8192;
 const BATCH_SPANS_MAX = 2048;
-const ANSWER_MS_MAX = 5000;
+const REQUEST_TIMEOUT_MS = 5000;
 const NS_PER_MS = 1_000_000n;
 const TRACE_ID_BYTES = 16;
 /** OTLP's numbers for the kinds of spans. */
@@ -22,12 +22,12 @@ export interface SpanSettings {
   readonly nodeName: string;
 }
 
-export class SpanSender implements TracesWorld {
-  private waiting: Span[] = [];
-  private isDue = false;
+export class SpanExporter implements TraceSink {
+  private queue: Span[] = [];
+  private isScheduled = false;
   private dropped = 0;
   /** The collector could not be reached at the last attempt; the log has said so once. */
-  private isAway = false;
+  private isCollectorDown = false;
 
   constructor(
     private readonly env: Pick<Env, 'after' | 'log'>,
@@ -39,32 +39,34 @@ export class SpanSender implements TracesWorld {
     return this.settings.perThousand;
   }
 
-  take(span: Span): void {
-    if (this.waiting.length >= WAITING_MAX) this.dropped++;
-    else this.waiting.push(span);
-    this.sendLater();
+  addSpan(span: Span): void {
+    if (this.queue.length >= QUEUED_SPANS_MAX) this.dropped++;
+    else this.queue.push(span);
+    this.scheduleSend();
   }
 
-  private sendLater(): void {
-    if (this.isDue) return;
-    this.isDue = true;
-    this.env.after(EVERY_MS, () => void this.send());
+  private scheduleSend(): void {
+    if (this.isScheduled) return;
+    this.isScheduled = true;
+    this.env.after(EXPORT_INTERVAL_MS, () => void this.send());
   }
 
   private async send(): Promise<void> {
-    const spans = this.waiting.splice(0, BATCH_SPANS_MAX);
+    const spans = this.queue.splice(0, BATCH_SPANS_MAX);
     try {
-      await this.post(this.settings.endpoint, bodyOf(spans, this.settings.nodeName));
-      if (this.isAway) this.env.log.info('traces reach their collector again', { dropped: this.dropped });
-      this.isAway = false;
+      await this.post(this.settings.endpoint, encodeRequest(spans, this.settings.nodeName));
+      if (this.isCollectorDown)
+        this.env.log.info('traces reach their collector again', { dropped: this.dropped });
+      this.isCollectorDown = false;
       this.dropped = 0;
-    } catch (why) {
+    } catch (error) {
       this.dropped += spans.length;
-      if (!this.isAway) this.env.log.warn('traces are dropped: no collector', { why: reasonOf(why) });
-      this.isAway = true;
+      if (!this.isCollectorDown)
+        this.env.log.warn('traces are dropped: no collector', { why: describeError(error) });
+      this.isCollectorDown = true;
     }
-    this.isDue = false;
-    if (this.waiting.length > 0) this.sendLater();
+    this.isScheduled = false;
+    if (this.queue.length > 0) this.scheduleSend();
   }
 }
 
@@ -73,25 +75,27 @@ async function postJson(url: string, body: object): Promise<void> {
     method: 'POST',
     headers: { 'content-type': 'application/json' },
     body: JSON.stringify(body),
-    signal: AbortSignal.timeout(ANSWER_MS_MAX),
+    signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS),
   });
   await response.arrayBuffer();
   if (!response.ok) throw new Error(`it answers ${response.status}`);
 }
 
-function reasonOf(why: unknown): string {
-  const { message, cause } = why as Error;
+function describeError(error: unknown): string {
+  const { message, cause } = error as Error;
   return cause instanceof Error ? `${message}: ${cause.message}` : message;
 }
 
-function bodyOf(spans: readonly Span[], nodeName: string): object {
-  const resource = { attributes: attributesOf({ 'service.name': 'talus', 'service.instance.id': nodeName }) };
+function encodeRequest(spans: readonly Span[], nodeName: string): object {
+  const resource = {
+    attributes: encodeAttributes({ 'service.name': 'talus', 'service.instance.id': nodeName }),
+  };
   return {
-    resourceSpans: [{ resource, scopeSpans: [{ scope: { name: 'talus' }, spans: spans.map(spanOf) }] }],
+    resourceSpans: [{ resource, scopeSpans: [{ scope: { name: 'talus' }, spans: spans.map(encodeSpan) }] }],
   };
 }
 
-function spanOf({ context, parent, name, kind, startMs, endMs, attributes, error }: Span): object {
+function encodeSpan({ context, parent, name, kind, startMs, endMs, attributes, error }: Span): object {
   return {
     traceId: context.toString('hex', 0, TRACE_ID_BYTES),
     spanId: context.toString('hex', TRACE_ID_BYTES),
@@ -100,14 +104,14 @@ function spanOf({ context, parent, name, kind, startMs, endMs, attributes, error
     kind: KINDS[kind],
     startTimeUnixNano: nanoseconds(startMs),
     endTimeUnixNano: nanoseconds(endMs),
-    attributes: attributesOf(
+    attributes: encodeAttributes(
       parent === undefined ? { 'db.system.name': 'redis', ...attributes } : attributes,
     ),
     ...(error !== undefined && { status: { code: STATUS_ERROR, message: error } }),
   };
 }
 
-function attributesOf(values: Readonly<Record<string, string | number>>): readonly object[] {
+function encodeAttributes(values: Readonly<Record<string, string | number>>): readonly object[] {
   return Object.entries(values).map(([key, value]) => {
     return { key, value: typeof value === 'string' ? { stringValue: value } : { intValue: String(value) } };
   });
@@ -115,6 +119,6 @@ function attributesOf(values: Readonly<Record<string, string | number>>): readon
 
 /** Nanoseconds as text: a JavaScript number is not exact enough. */
 function nanoseconds(ms: number): string {
-  const whole = Math.floor(ms);
-  return String(BigInt(whole) * NS_PER_MS + BigInt(Math.round((ms - whole) * 1e6)));
+  const integerMs = Math.floor(ms);
+  return String(BigInt(integerMs) * NS_PER_MS + BigInt(Math.round((ms - integerMs) * 1e6)));
 }

@@ -1,15 +1,15 @@
 /** Figures of this process from the operating system and V8, for INFO and the metrics. */
 import { arch, cpus, release, totalmem, type } from 'node:os';
 import { performance } from 'node:perf_hooks';
-import type { ProcessFigures } from './process-stats.js';
+import type { ProcessStats } from './process-stats.js';
 
-type Own = Pick<
-  ProcessFigures,
+type SystemStats = Pick<
+  ProcessStats,
   'pid' | 'system' | 'memoryBytes' | 'memoryLimits' | 'heap' | 'loop' | 'cpu' | 'machineIdleMs'
 >;
 
 /** Must be called when the process begins. */
-export function ownProcess(): Own {
+export function createSystemStats(): SystemStats {
   const startBytes = process.memoryUsage.rss();
   return {
     pid: process.pid,
@@ -26,7 +26,7 @@ export function ownProcess(): Own {
     },
     loop: () => ({
       // Node.js counts the turns from 20.18 and 22.8 on.
-      turns: performance.nodeTiming.uvMetricsInfo?.loopCount ?? 0,
+      iterations: performance.nodeTiming.uvMetricsInfo?.loopCount ?? 0,
       busyMs: performance.eventLoopUtilization().active,
     }),
     cpu: () => process.cpuUsage(),

@@ -11,12 +11,12 @@
  *         apply      until it is answered
  */
 import { TRACES_LEVEL } from '../../cluster/features.js';
-import { findRow } from '../../commands/core/command-table.js';
+import { lookupCommand } from '../../commands/core/command-table.js';
 import type { RequestHandler } from '../../resp/connection.js';
-import type { Ending } from '../../resp/handler.js';
+import type { Completion } from '../../resp/handler.js';
 import type { Env } from '../../runtime/env.js';
-import type { Followed } from '../../slot/requests/request.js';
-import type { Span, TracesWorld } from '../trace-sink.js';
+import type { WriteTrace } from '../../slot/requests/request.js';
+import type { Span, TraceSink } from '../trace-sink.js';
 
 /** Length of a span's context: the trace's id, then the span's own id. */
 export const CONTEXT_BYTES = 24;
@@ -29,29 +29,30 @@ export class Tracer {
 
   private constructor(
     private readonly env: Pick<Env, 'monotonicMs' | 'wallMs' | 'random'>,
-    private readonly world: TracesWorld,
+    private readonly exporter: TraceSink,
     private readonly featureLevel: () => number,
   ) {}
 
   /** A tracer; undefined: nothing is traced. */
-  static of(
-    { env, traces }: { readonly env: Env; readonly traces?: TracesWorld | undefined },
+  static create(
+    { env, traces }: { readonly env: Env; readonly traces?: TraceSink | undefined },
     featureLevel: () => number,
   ): Tracer | undefined {
     return traces && new Tracer(env, traces, featureLevel);
   }
 
   /** Wraps a client's session, and traces some of its requests. */
-  around(session: RequestHandler): RequestHandler {
+  wrapSession(session: RequestHandler): RequestHandler {
     return {
-      execute: (argv, answer) => {
-        if (this.env.random.float() * 1000 >= this.world.perThousand) return session.execute(argv, answer);
-        const span = this.open(findRow(argv)?.name.toUpperCase() ?? 'unknown', 'server', undefined);
+      execute: (argv, respond) => {
+        if (this.env.random.float() * 1000 >= this.exporter.perThousand)
+          return session.execute(argv, respond);
+        const span = this.openSpan(lookupCommand(argv)?.name.toUpperCase() ?? 'unknown', 'server', undefined);
         this.current = span;
         try {
-          return session.execute(argv, (ending) => {
-            span.end(errorCode(ending));
-            answer(ending);
+          return session.execute(argv, (completion) => {
+            span.end(errorCode(completion));
+            respond(completion);
           });
         } finally {
           this.current = undefined;
@@ -63,27 +64,31 @@ export class Tracer {
   }
 
   /** Opens a span for a slot request of the current client request; undefined if that is not traced. */
-  followSlotRequest(groupId: number): FollowedRequest | undefined {
+  traceSlotRequest(groupId: number): SlotRequestTrace | undefined {
     const { current } = this;
     if (current === undefined) return undefined;
     const attributes = { 'talus.group': groupId };
-    return this.follow(this.open('slot', 'client', current.context, attributes, current.wallAtZeroMs));
+    return this.createRequestTrace(
+      this.openSpan('slot', 'client', current.context, attributes, current.wallAtZeroMs),
+    );
   }
 
   /** Goes on with the trace of a request that another node has sent. */
-  followFromPeer(context: Buffer, groupId: number): FollowedRequest {
+  traceForwardedRequest(context: Buffer, groupId: number): SlotRequestTrace {
     // Copied, as the message may be part of much larger memory.
-    return this.follow(this.open('lead', 'server', Buffer.from(context), { 'talus.group': groupId }));
+    return this.createRequestTrace(
+      this.openSpan('lead', 'server', Buffer.from(context), { 'talus.group': groupId }),
+    );
   }
 
-  private follow(span: OpenSpan): FollowedRequest {
+  private createRequestTrace(span: OpenSpan): SlotRequestTrace {
     const sendsContext = this.featureLevel() >= TRACES_LEVEL;
     const openStage = (name: string): OpenSpan =>
-      this.open(name, 'internal', span.context, {}, span.wallAtZeroMs);
-    return new FollowedRequest(span, openStage, sendsContext);
+      this.openSpan(name, 'internal', span.context, {}, span.wallAtZeroMs);
+    return new SlotRequestTrace(span, openStage, sendsContext);
   }
 
-  private open(
+  private openSpan(
     name: string,
     kind: Span['kind'],
     parent: Buffer | undefined,
@@ -92,12 +97,13 @@ export class Tracer {
     wallAtZeroMs = this.env.wallMs() - this.env.monotonicMs(),
   ): OpenSpan {
     const context = Buffer.alloc(CONTEXT_BYTES);
-    const own = parent === undefined ? 0 : parent.copy(context, 0, 0, TRACE_ID_BYTES);
-    for (let at = own; at < CONTEXT_BYTES; at += WORD_BYTES) context.writeUInt32BE(this.env.random.u32(), at);
+    const copiedBytes = parent === undefined ? 0 : parent.copy(context, 0, 0, TRACE_ID_BYTES);
+    for (let at = copiedBytes; at < CONTEXT_BYTES; at += WORD_BYTES)
+      context.writeUInt32BE(this.env.random.u32(), at);
     const startMs = this.env.monotonicMs();
     const end = (error: string | undefined): void => {
       const endMs = wallAtZeroMs + this.env.monotonicMs();
-      this.world.take({
+      this.exporter.addSpan({
         ...{ context, parent, name, kind, attributes, error },
         ...{ startMs: wallAtZeroMs + startMs, endMs },
       });
@@ -113,7 +119,7 @@ interface OpenSpan {
 }
 
 /** A traced request to a slot: at the node that sends it and, if that is another one, at the leader. */
-export class FollowedRequest implements Followed {
+export class SlotRequestTrace implements WriteTrace {
   private stage: OpenSpan | undefined;
 
   constructor(
@@ -127,20 +133,20 @@ export class FollowedRequest implements Followed {
     return this.sendsContext ? this.span.context : undefined;
   }
 
-  logged(): void {
-    this.next('log');
+  onLogged(): void {
+    this.nextStage('log');
   }
 
-  applying(): void {
-    this.next('apply');
+  onApplying(): void {
+    this.nextStage('apply');
   }
 
   ended(outcome: string): void {
-    this.next(undefined);
+    this.nextStage(undefined);
     this.span.end(outcome === 'done' ? undefined : outcome);
   }
 
-  private next(name: string | undefined): void {
+  private nextStage(name: string | undefined): void {
     this.stage?.end();
     this.stage = name === undefined ? undefined : this.openStage(name);
   }
@@ -149,6 +155,6 @@ export class FollowedRequest implements Followed {
 const CODE = /^[A-Z][A-Z0-9]*(?= |$)/;
 
 /** The error's code. The rest of its text is left out, because it may quote the client's data. */
-function errorCode(ending: Ending): string | undefined {
-  return ending.kind === 'error' ? (CODE.exec(ending.text)?.[0] ?? 'ERR') : undefined;
+function errorCode(completion: Completion): string | undefined {
+  return completion.kind === 'error' ? (CODE.exec(completion.text)?.[0] ?? 'ERR') : undefined;
 }

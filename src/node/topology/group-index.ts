@@ -7,7 +7,7 @@
 import type { GroupInfo, TableInfo } from '../../cluster/topology.js';
 import { slotOfGroup } from '../../slot/model/table-layout.js';
 
-export interface GroupPlace {
+export interface GroupLocation {
   readonly table: TableInfo;
   readonly slot: number;
   readonly group: GroupInfo;
@@ -26,7 +26,7 @@ export class GroupIndex {
     return this.hints.size;
   }
 
-  note({ table, slot, group }: GroupPlace): void {
+  add({ table, slot, group }: GroupLocation): void {
     this.hints.set(group.groupId, { tableId: table.tableId, slot });
   }
 
@@ -37,7 +37,7 @@ export class GroupIndex {
   }
 
   /** `tables`: a topology's tables by id. All their groups must have been noted. */
-  find(groupId: number, tables: ReadonlyMap<number, TableInfo>): GroupPlace | undefined {
+  find(groupId: number, tables: ReadonlyMap<number, TableInfo>): GroupLocation | undefined {
     const hint = this.hints.get(groupId);
     const table = hint && tables.get(hint.tableId);
     if (hint === undefined || table === undefined) return undefined;

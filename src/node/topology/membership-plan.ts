@@ -16,7 +16,7 @@
 import type { Configuration, MemberId } from '../../raft/message.js';
 import type { PeerProgress } from '../../raft/progress.js';
 import type { ConfigurationChange } from '../../raft/ready.js';
-import { incarnationOf, nodeOf } from '../../slot/model/replica-descriptor.js';
+import { incarnationOf, nodeIdOf } from '../../slot/model/replica-descriptor.js';
 
 export interface GroupProgress {
   /** The leader. */
@@ -27,7 +27,7 @@ export interface GroupProgress {
   /** Leadership is being handed over. */
   readonly transferring: boolean;
   /** False after handovers have failed: an undesired leader then removes itself, and Raft hands over after that. */
-  readonly mayHandOver: boolean;
+  readonly mayTransfer: boolean;
   readonly peers: readonly PeerProgress[];
   readonly nowMs: number;
   /** A peer whose newest answered heartbeat is older does not count as alive. */
@@ -37,21 +37,21 @@ export interface GroupProgress {
 export type MembershipStep =
   | { readonly kind: 'done' }
   /** `isUnsafe`: going on now could cost the group its majority. */
-  | { readonly kind: 'wait'; readonly why: string; readonly isUnsafe: boolean }
+  | { readonly kind: 'wait'; readonly reason: string; readonly isUnsafe: boolean }
   | { readonly kind: 'handOver'; readonly to: MemberId }
   | { readonly kind: 'change'; readonly change: ConfigurationChange };
 
 /** A member at most this many entries behind counts as caught up. */
 export const LAG_ENTRIES_MAX = 1000;
 
-export function planMembers(group: GroupProgress): MembershipStep {
+export function planMembershipStep(group: GroupProgress): MembershipStep {
   const { configuration, desired } = group;
-  if (group.transferring) return waiting('leadership is being handed over');
-  if (configuration.votersOutgoing.length > 0) return waiting('a joint configuration is not left yet');
+  if (group.transferring) return waitStep('leadership is being handed over');
+  if (configuration.votersOutgoing.length > 0) return waitStep('a joint configuration is not left yet');
   if (isAsDesired(configuration, desired)) return { kind: 'done' };
-  const successor = group.mayHandOver ? successorOf(group) : undefined;
+  const successor = group.mayTransfer ? chooseSuccessor(group) : undefined;
   if (successor !== undefined) return { kind: 'handOver', to: successor };
-  return learnersFirst(group) ?? changeVoters(group);
+  return planLearnerChange(group) ?? planVoterChange(group);
 }
 
 /** Whether the configuration has exactly the desired voters, no learners, and is not joint. */
@@ -62,7 +62,7 @@ export function isAsDesired(configuration: Configuration, desired: readonly Memb
 }
 
 /** For an undesired leader: the desired voter that has most of the log. */
-function successorOf({ self, configuration, desired, ...group }: GroupProgress): MemberId | undefined {
+function chooseSuccessor({ self, configuration, desired, ...group }: GroupProgress): MemberId | undefined {
   if (desired.includes(self)) return undefined;
   const ready = group.peers.filter(
     (peer) => desired.includes(peer.id) && configuration.voters.includes(peer.id) && hasCaughtUp(peer, group),
@@ -71,41 +71,44 @@ function successorOf({ self, configuration, desired, ...group }: GroupProgress):
 }
 
 /** Adds missing members as learners, and removes learners that are no longer desired. The voters stay the same. */
-function learnersFirst({ configuration, desired }: GroupProgress): MembershipStep | undefined {
+function planLearnerChange({ configuration, desired }: GroupProgress): MembershipStep | undefined {
   const { voters, learners } = configuration;
   const remove = learners.filter((member) => !desired.includes(member));
-  const taken = new Set(voters.map(nodeOf));
-  const addLearners = desired.filter((member) => !learners.includes(member) && !taken.has(nodeOf(member)));
+  const voterNodeIds = new Set(voters.map(nodeIdOf));
+  const addLearners = desired.filter(
+    (member) => !learners.includes(member) && !voterNodeIds.has(nodeIdOf(member)),
+  );
   if (addLearners.length === 0 && remove.length === 0) return undefined;
-  return change({ addLearners, remove });
+  return changeStep({ addLearners, remove });
 }
 
-function changeVoters(group: GroupProgress): MembershipStep {
+function planVoterChange(group: GroupProgress): MembershipStep {
   const { configuration, peers, self } = group;
   const { voters, learners: add } = configuration;
-  const hasAll = new Set(peers.filter((peer) => hasCaughtUp(peer, group)).map(({ id }) => id)).add(self);
-  const behind = add.filter((member) => !hasAll.has(member));
-  if (behind.length > 0) return waiting(`members ${behind.map(shown)} have not caught up yet`);
-  const remove = leaving(group, hasAll);
-  const after = [...voters.filter((member) => !remove.includes(member)), ...add];
-  if (after.length === 0) return waiting('the only voter is to be another member of the same node', true);
-  const ready = after.filter((member) => hasAll.has(member));
-  if (ready.length * 2 > after.length) return change({ add, remove });
-  const missing = after.filter((member) => !hasAll.has(member)).map(shown);
-  return waiting(`of the voters to be, ${missing} are away or far behind`, true);
+  const caughtUp = new Set(peers.filter((peer) => hasCaughtUp(peer, group)).map(({ id }) => id)).add(self);
+  const behind = add.filter((member) => !caughtUp.has(member));
+  if (behind.length > 0) return waitStep(`members ${behind.map(formatMember)} have not caught up yet`);
+  const remove = votersToRemove(group, caughtUp);
+  const newVoters = [...voters.filter((member) => !remove.includes(member)), ...add];
+  if (newVoters.length === 0)
+    return waitStep('the only voter is to be another member of the same node', true);
+  const ready = newVoters.filter((member) => caughtUp.has(member));
+  if (ready.length * 2 > newVoters.length) return changeStep({ add, remove });
+  const missing = newVoters.filter((member) => !caughtUp.has(member)).map(formatMember);
+  return waitStep(`of the voters to be, ${missing} are away or far behind`, true);
 }
 
 /** The undesired voters to remove now: all, unless some occupy the node of a desired member. Then only one of those, and any that lag. */
-function leaving(
+function votersToRemove(
   { configuration: { voters }, desired, self }: GroupProgress,
-  hasAll: ReadonlySet<MemberId>,
+  caughtUp: ReadonlySet<MemberId>,
 ): readonly MemberId[] {
   const undesired = voters.filter((member) => !desired.includes(member));
-  const awaited = new Set(desired.filter((member) => !voters.includes(member)).map(nodeOf));
-  const inTheWay = undesired.filter((member) => awaited.has(nodeOf(member)));
-  if (inTheWay.length === 0) return undesired;
-  const first = inTheWay.find((member) => member !== self) ?? self;
-  return undesired.filter((member) => member === first || !hasAll.has(member));
+  const awaitedNodeIds = new Set(desired.filter((member) => !voters.includes(member)).map(nodeIdOf));
+  const blocking = undesired.filter((member) => awaitedNodeIds.has(nodeIdOf(member)));
+  if (blocking.length === 0) return undesired;
+  const first = blocking.find((member) => member !== self) ?? self;
+  return undesired.filter((member) => member === first || !caughtUp.has(member));
 }
 
 /** Whether the peer has answered recently, is being sent entries, and is not far behind. */
@@ -117,15 +120,15 @@ export function hasCaughtUp(
   return isAlive && state === 'replicate' && match + LAG_ENTRIES_MAX >= lastIndex;
 }
 
-function change(some: Partial<ConfigurationChange>): MembershipStep {
-  return { kind: 'change', change: { add: [], addLearners: [], remove: [], transition: 'auto', ...some } };
+function changeStep(fields: Partial<ConfigurationChange>): MembershipStep {
+  return { kind: 'change', change: { add: [], addLearners: [], remove: [], transition: 'auto', ...fields } };
 }
 
-function waiting(why: string, isUnsafe = false): MembershipStep {
-  return { kind: 'wait', why, isUnsafe };
+function waitStep(reason: string, isUnsafe = false): MembershipStep {
+  return { kind: 'wait', reason, isUnsafe };
 }
 
 /** For people: the node, and its incarnation after a dot. */
-function shown(member: MemberId): string {
-  return `${nodeOf(member)}.${incarnationOf(member)}`;
+function formatMember(member: MemberId): string {
+  return `${nodeIdOf(member)}.${incarnationOf(member)}`;
 }

@@ -8,24 +8,29 @@
  */
 import { desiredMembers } from '../../cluster/group-members.js';
 import type { TableInfo } from '../../cluster/topology.js';
-import { contains, type Interval, isBefore, isEmpty } from '../../slot/model/position.js';
-import { intervalOfGroup, slotOfGroup, withNewSlot, withoutSource } from '../../slot/model/table-layout.js';
+import { contains, type Interval, isBefore, isEmptyInterval } from '../../slot/model/position.js';
+import {
+  intervalOfGroup,
+  slotOfGroup,
+  tableAfterMerge,
+  tableAfterSplit,
+} from '../../slot/model/table-layout.js';
 import { TopologyView } from './topology-view.js';
 
 export class RoutingTopology {
   published = TopologyView.empty;
   view = TopologyView.empty;
   /** Completed splits that PM has not published, by the id of the new group. */
-  private readonly splits = new Set<number>();
+  private readonly completedSplits = new Set<number>();
   /** Completed merges that PM has not published, by the id of the source group. */
-  private readonly merges = new Set<number>();
+  private readonly completedMerges = new Set<number>();
 
   adopt(published: TopologyView): void {
     this.published = published;
-    for (const groupId of this.splits)
-      if (published.cutFor(groupId) === undefined) this.splits.delete(groupId);
-    for (const groupId of this.merges)
-      if (published.place(groupId) === undefined) this.merges.delete(groupId);
+    for (const groupId of this.completedSplits)
+      if (published.splitCreating(groupId) === undefined) this.completedSplits.delete(groupId);
+    for (const groupId of this.completedMerges)
+      if (published.locate(groupId) === undefined) this.completedMerges.delete(groupId);
     this.rebuild();
   }
 
@@ -36,13 +41,14 @@ export class RoutingTopology {
   rangeReported(groupId: number, range: Interval, epoch: number): void {
     const { published } = this;
     if (epoch !== published.epoch) return;
-    const cut = published.cutOf(groupId);
-    const merge = published.mergeOf(groupId);
-    if (cut !== undefined) this.record(this.splits, cut.sisterId, !isBefore(cut.at, range.to));
+    const split = published.plannedSplit(groupId);
+    const merge = published.plannedMerge(groupId);
+    if (split !== undefined) this.record(this.completedSplits, split.sisterId, !isBefore(split.at, range.to));
     else if (merge?.groupId === groupId) {
-      const source = intervalOfGroup(published.place(groupId)!.table, merge.guestId)!;
-      this.record(this.merges, merge.guestId, contains(range, source));
-    } else if (merge !== undefined && isEmpty(range)) this.record(this.merges, groupId, true);
+      const source = intervalOfGroup(published.locate(groupId)!.table, merge.guestId)!;
+      this.record(this.completedMerges, merge.guestId, contains(range, source));
+    } else if (merge !== undefined && isEmptyInterval(range))
+      this.record(this.completedMerges, groupId, true);
   }
 
   private record(completed: Set<number>, groupId: number, isCompleted: boolean): void {
@@ -55,19 +61,23 @@ export class RoutingTopology {
   private rebuild(): void {
     const { published } = this;
     this.view = published;
-    if (this.splits.size + this.merges.size === 0) return;
-    const tables = published.topology.tables.map((table) => this.withCompleted(table));
+    if (this.completedSplits.size + this.completedMerges.size === 0) return;
+    const tables = published.topology.tables.map((table) => this.applyCompletedChanges(table));
     this.view = new TopologyView({ ...published.topology, tables }, published);
   }
 
-  private withCompleted(planned: TableInfo): TableInfo {
+  private applyCompletedChanges(planned: TableInfo): TableInfo {
     let table = planned;
-    for (const cut of planned.cuts ?? []) {
-      if (!this.splits.has(cut.sisterId)) continue;
-      table = withNewSlot(table, cut, desiredMembers(table.groups[slotOfGroup(table, cut.groupId)!]!));
+    for (const split of planned.cuts ?? []) {
+      if (!this.completedSplits.has(split.sisterId)) continue;
+      table = tableAfterSplit(
+        table,
+        split,
+        desiredMembers(table.groups[slotOfGroup(table, split.groupId)!]!),
+      );
     }
     for (const merge of planned.merges ?? [])
-      if (this.merges.has(merge.guestId)) table = withoutSource(table, merge);
+      if (this.completedMerges.has(merge.guestId)) table = tableAfterMerge(table, merge);
     return table;
   }
 }

@@ -9,18 +9,18 @@
  */
 
 import type { Topology } from '../../cluster/topology.js';
-import { changeBetween, type TopologyChange, withChange } from '../../cluster/topology-change.js';
+import { applyTopologyChange, diffTopology, type TopologyChange } from '../../cluster/topology-change.js';
 import { isDiskFull } from '../../storage/disk-full.js';
 import type { Files } from '../../storage/files.js';
 import { invariant } from '../../util/assert.js';
-import { TOPOLOGY_CHANGES_FOLDER, TOPOLOGY_FILE } from '../identity/data-directory.js';
-import { jsonBytes, readJson } from '../identity/json-files.js';
+import { TOPOLOGY_CHANGES_DIRECTORY, TOPOLOGY_FILE } from '../identity/data-directory.js';
+import { encodeJson, readJson } from '../identity/json-files.js';
 
 /** A file takes at least one block of the disk. */
 const FILE_BYTES_MIN = 4096;
 
-function changeFile(fromEpoch: number): string {
-  return `${TOPOLOGY_CHANGES_FOLDER}/${fromEpoch}.json`;
+function changeFilePath(fromEpoch: number): string {
+  return `${TOPOLOGY_CHANGES_DIRECTORY}/${fromEpoch}.json`;
 }
 
 /** The newest topology in a data folder; undefined: there is none. Reads only. */
@@ -31,14 +31,14 @@ export async function readTopology(files: Files): Promise<Topology | undefined> 
 async function readChain(files: Files): Promise<{ topology: Topology; changes: number } | undefined> {
   let topology = await readJson<Topology>(files, TOPOLOGY_FILE);
   for (let changes = 0; topology !== undefined; changes++) {
-    const path = changeFile(topology.epoch);
+    const path = changeFilePath(topology.epoch);
     const change: TopologyChange | undefined = await readJson(files, path);
     if (change === undefined) return { topology, changes };
     if (change.fromEpoch !== topology.epoch || !(change.epoch > topology.epoch))
       throw new Error(
         `${path} is damaged (no change of that epoch): bring it back, or give the node an empty data-dir`,
       );
-    topology = withChange(topology, change);
+    topology = applyTopologyChange(topology, change);
   }
   return undefined;
 }
@@ -49,7 +49,7 @@ export class TopologyFile {
   /** Files of changes that lead from `topology.json` to `saved`. */
   private changes = 0;
   /** Room for further changes. After a start there is none, so the first save clears away what a crash has left. */
-  private roomBytes = 0;
+  private changeBudgetBytes = 0;
 
   constructor(private readonly files: Files) {}
 
@@ -62,43 +62,43 @@ export class TopologyFile {
 
   /** Durable when it resolves. May be called again after it has found the disk full. */
   async save(topology: Topology): Promise<void> {
-    const { files, saved, roomBytes } = this;
+    const { files, saved, changeBudgetBytes } = this;
     // `saved === topology` on a retry: the last call wrote the topology, then found the disk full while it removed old changes.
-    if (saved === undefined || saved === topology || roomBytes < FILE_BYTES_MIN)
-      return this.saveWhole(topology);
+    if (saved === undefined || saved === topology || changeBudgetBytes < FILE_BYTES_MIN)
+      return this.saveFull(topology);
     // The next start would take a change that doesn't raise the epoch for damage.
     invariant(topology.epoch > saved.epoch, 'a topology is saved after a newer one', {
       epoch: topology.epoch,
       saved: saved.epoch,
     });
-    const bytes = jsonBytes(changeBetween(saved, topology));
-    if (bytes.length > roomBytes) return this.saveWhole(topology);
+    const bytes = encodeJson(diffTopology(saved, topology));
+    if (bytes.length > changeBudgetBytes) return this.saveFull(topology);
     if (this.changes === 0) {
-      await files.makeFolder(TOPOLOGY_CHANGES_FOLDER);
-      await files.syncFolder('.');
+      await files.createDirectory(TOPOLOGY_CHANGES_DIRECTORY);
+      await files.syncDirectory('.');
     }
-    await files.writeWhole(changeFile(saved.epoch), bytes);
+    await files.writeFileAtomic(changeFilePath(saved.epoch), bytes);
     this.saved = topology;
     this.changes++;
-    this.roomBytes -= Math.max(bytes.length, FILE_BYTES_MIN);
+    this.changeBudgetBytes -= Math.max(bytes.length, FILE_BYTES_MIN);
   }
 
   /** Folds the changes into `topology.json`, unless the disk is full. */
   async close(): Promise<void> {
     if (this.changes === 0) return;
-    await this.saveWhole(this.saved!).catch((why) => {
-      if (!isDiskFull(why)) throw why;
+    await this.saveFull(this.saved!).catch((reason) => {
+      if (!isDiskFull(reason)) throw reason;
     });
   }
 
-  private async saveWhole(topology: Topology): Promise<void> {
+  private async saveFull(topology: Topology): Promise<void> {
     const { files } = this;
-    const bytes = jsonBytes(topology);
-    await files.writeWhole(TOPOLOGY_FILE, bytes);
+    const bytes = encodeJson(topology);
+    await files.writeFileAtomic(TOPOLOGY_FILE, bytes);
     this.saved = topology;
     this.changes = 0;
-    this.roomBytes = bytes.length;
-    for (const name of await files.list(TOPOLOGY_CHANGES_FOLDER))
-      await files.remove(`${TOPOLOGY_CHANGES_FOLDER}/${name}`);
+    this.changeBudgetBytes = bytes.length;
+    for (const name of await files.list(TOPOLOGY_CHANGES_DIRECTORY))
+      await files.remove(`${TOPOLOGY_CHANGES_DIRECTORY}/${name}`);
   }
 }

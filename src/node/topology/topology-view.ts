@@ -4,7 +4,7 @@
  * A view never changes. One that follows another takes over its index (group-index.ts), and looks only at the slots that differ.
  */
 
-import { changingGroups } from '../../cluster/changing-groups.js';
+import { splittingOrMergingGroups } from '../../cluster/changing-groups.js';
 import { databaseNumber } from '../../cluster/databases.js';
 import { FIRST_LEVEL } from '../../cluster/features.js';
 import { desiredNodeIds } from '../../cluster/group-members.js';
@@ -24,14 +24,14 @@ import type {
 } from '../../cluster/topology.js';
 import type { MemberId } from '../../raft/message.js';
 import { managerAddress } from '../../rpc/placement/manager-addresses.js';
-import { hash32, keyOf } from '../../slot/model/key-encoding.js';
+import { fromKeyName, hash32 } from '../../slot/model/key-encoding.js';
 import { type Interval, isByName } from '../../slot/model/position.js';
-import { memberOf, type ReplicaDescriptor } from '../../slot/model/replica-descriptor.js';
-import { intervalOf, meantBy, newestGroupIdOf } from '../../slot/model/table-layout.js';
-import { GroupIndex, type GroupPlace } from './group-index.js';
-import { desiredOf } from './members.js';
+import { type ReplicaDescriptor, toMemberId } from '../../slot/model/replica-descriptor.js';
+import { expectedRangeOfSlot, intervalOf, newestGroupIdOf } from '../../slot/model/table-layout.js';
+import { GroupIndex, type GroupLocation } from './group-index.js';
+import { desiredMemberIds } from './members.js';
 
-export type { GroupPlace };
+export type { GroupLocation };
 
 export class TopologyView {
   private readonly byId = new Map<number, TableInfo>();
@@ -40,13 +40,13 @@ export class TopologyView {
   private readonly allById: ReadonlyMap<number, TableInfo>;
   private readonly nodesById: ReadonlyMap<number, NodeInfo>;
   private readonly index: GroupIndex;
-  private readonly dropped: ReadonlySet<number>;
+  private readonly droppedTableIds: ReadonlySet<number>;
   /** Groups that an operator has recovered (`talus slot recover`): nearly always none. */
   private readonly recoveries = new Map<number, RecoveryView>();
 
-  /** A cache for `placesOn`: groups that are or were desired on the node. Later views add to the same set. */
+  /** A cache for `groupsOnNode`: groups that are or were desired on the node. Later views add to the same set. */
   private candidates: { readonly nodeId: number; readonly groupIds: Set<number> } | undefined;
-  private desiredOn: { readonly nodeId: number; readonly places: readonly GroupPlace[] } | undefined;
+  private desiredOn: { readonly nodeId: number; readonly locations: readonly GroupLocation[] } | undefined;
 
   /** Groups that are new since the previous view, or may have changed. */
   readonly differingGroupIds: readonly number[];
@@ -61,11 +61,11 @@ export class TopologyView {
 
   constructor(
     readonly topology: Topology,
-    before?: TopologyView,
+    previous?: TopologyView,
   ) {
     const { nodes, tables, users = [], droppedTableIds = [] } = topology;
-    this.dropped = new Set(droppedTableIds);
-    this.layout = layoutOf(topology);
+    this.droppedTableIds = new Set(droppedTableIds);
+    this.layout = hashLayout(topology);
     this.users = users.length === 0 ? undefined : new Map(users.map((user) => [user.name, user]));
     this.nodesById = new Map(nodes.map((node) => [node.nodeId, node]));
     this.allById = new Map(tables.map((table) => [table.tableId, table]));
@@ -76,35 +76,37 @@ export class TopologyView {
     // A new index is built once most groups of the old one no longer exist.
     const slots = tables.reduce((sum, { groups }) => sum + groups.length, 0);
     const base =
-      before !== undefined && before.index.size > 0 && before.index.size <= 2 * slots ? before : undefined;
+      previous !== undefined && previous.index.size > 0 && previous.index.size <= 2 * slots
+        ? previous
+        : undefined;
     const comparisons = tables.map((table) => ({
       table,
       ...compareSlots(base?.allById.get(table.tableId)?.groups ?? [], table.groups),
     }));
     const differing = comparisons.flatMap(({ table, differingSlots }) =>
-      differingSlots.map((slot): GroupPlace => ({ table, slot, group: table.groups[slot]! })),
+      differingSlots.map((slot): GroupLocation => ({ table, slot, group: table.groups[slot]! })),
     );
     this.differingGroupIds = differing.map(({ group }) => group.groupId);
     this.changedGroupIds = differing
-      .filter(({ group }) => hasOtherMembers(before?.place(group.groupId)?.group, group))
+      .filter(({ group }) => haveMembersChanged(previous?.locate(group.groupId)?.group, group))
       .map(({ group }) => group.groupId);
     this.index = base?.index ?? new GroupIndex();
     this.candidates = base?.candidates;
     for (const { table, goneSlots } of comparisons)
       if (goneSlots.length > 0) this.index.renumber(table, goneSlots[0]!);
-    for (const place of differing) this.note(place);
-    for (const groupId of base?.recoveries.keys() ?? []) this.noteRecovery(this.place(groupId)?.group);
+    for (const location of differing) this.indexGroup(location);
+    for (const groupId of base?.recoveries.keys() ?? []) this.indexRecovery(this.locate(groupId)?.group);
   }
 
-  private note(place: GroupPlace): void {
-    const { group } = place;
-    this.index.note(place);
-    this.noteRecovery(group);
+  private indexGroup(location: GroupLocation): void {
+    const { group } = location;
+    this.index.add(location);
+    this.indexRecovery(group);
     if (this.candidates && desiredNodeIds(group).includes(this.candidates.nodeId))
       this.candidates.groupIds.add(group.groupId);
   }
 
-  private noteRecovery(group: GroupInfo | undefined): void {
+  private indexRecovery(group: GroupInfo | undefined): void {
     if (group?.recovery !== undefined) this.recoveries.set(group.groupId, recoveryView(group.recovery));
   }
 
@@ -130,21 +132,23 @@ export class TopologyView {
 
   /** The group's interval of positions; undefined if it is its table's only slot, or is not in the topology. */
   intervalOf(groupId: number): Interval | undefined {
-    const place = this.place(groupId);
-    return place === undefined || place.table.slots === 1 ? undefined : intervalOf(place.table, place.slot);
+    const location = this.locate(groupId);
+    return location === undefined || location.table.slots === 1
+      ? undefined
+      : intervalOf(location.table, location.slot);
   }
 
   /** The interval that a request to the group is meant for; undefined if its table was never split or merged. */
-  meantBy(groupId: number): Interval | undefined {
-    const place = this.place(groupId);
-    return place && meantBy(place.table, place.slot);
+  expectedRange(groupId: number): Interval | undefined {
+    const location = this.locate(groupId);
+    return location && expectedRangeOfSlot(location.table, location.slot);
   }
 
   /** Whether the group was merged into another, or its table was dropped. False if this topology may be too old to know the group. */
-  isGone(groupId: number): boolean {
-    if (this.place(groupId) !== undefined) return false;
+  isGroupGone(groupId: number): boolean {
+    if (this.locate(groupId) !== undefined) return false;
     return (
-      this.cutFor(groupId) === undefined &&
+      this.splitCreating(groupId) === undefined &&
       this.topology.tables.some((table) => newestGroupIdOf(table) >= groupId)
     );
   }
@@ -154,13 +158,13 @@ export class TopologyView {
   }
 
   /** Finds a table by name, or by id as SELECT's clients write it. */
-  table(word: string): TableInfo | undefined {
-    const named = this.byName.get(word);
-    if (named !== undefined || !/^\d{1,9}$/.test(word)) return named;
-    const table = this.byId.get(Number(word));
+  table(nameOrId: string): TableInfo | undefined {
+    const named = this.byName.get(nameOrId);
+    if (named !== undefined || !/^\d{1,9}$/.test(nameOrId)) return named;
+    const table = this.byId.get(Number(nameOrId));
     // A database is selected only by its number, which may differ from its table id.
     const number = table && databaseNumber(table);
-    return number === undefined || number === Number(word) ? table : undefined;
+    return number === undefined || number === Number(nameOrId) ? table : undefined;
   }
 
   node(nodeId: number): NodeInfo | undefined {
@@ -173,57 +177,57 @@ export class TopologyView {
     return node && managerAddress(node);
   }
 
-  place(groupId: number): GroupPlace | undefined {
+  locate(groupId: number): GroupLocation | undefined {
     return this.index.find(groupId, this.allById);
   }
 
   /** Groups whose slots are to be split or merged. */
   changingGroupIds(): readonly number[] {
-    return this.topology.tables.flatMap((table) => [...changingGroups(table)]);
+    return this.topology.tables.flatMap((table) => [...splittingOrMergingGroups(table)]);
   }
 
   /** The planned split of the group's slot, if any. */
-  cutOf(groupId: number): Cut | undefined {
-    const cuts = this.place(groupId)?.table.cuts;
-    return cuts?.find((cut) => cut.groupId === groupId);
+  plannedSplit(groupId: number): Cut | undefined {
+    const cuts = this.locate(groupId)?.table.cuts;
+    return cuts?.find((split) => split.groupId === groupId);
   }
 
   /** The planned split that will create the group, if any. */
-  cutFor(sisterId: number): Cut | undefined {
+  splitCreating(rightId: number): Cut | undefined {
     const all = this.topology.tables.flatMap(({ cuts = [] }) => cuts);
-    return all.find((cut) => cut.sisterId === sisterId);
+    return all.find((split) => split.sisterId === rightId);
   }
 
   /** The planned merge in which the group is the target or the source, if any. */
-  mergeOf(groupId: number): Merge | undefined {
-    const merges = this.place(groupId)?.table.merges;
+  plannedMerge(groupId: number): Merge | undefined {
+    const merges = this.locate(groupId)?.table.merges;
     return merges?.find((merge) => merge.groupId === groupId || merge.guestId === groupId);
   }
 
   /** Desired members of the group; undefined where these are its initial voters, or the group is not known. */
   desired(groupId: number): readonly MemberId[] | undefined {
-    const group = this.place(groupId)?.group;
-    return group?.members && desiredOf(group);
+    const group = this.locate(groupId)?.group;
+    return group?.members && desiredMemberIds(group);
   }
 
   /** Groups that are to have a member on the node. */
-  placesOn(nodeId: number): readonly GroupPlace[] {
-    if (this.desiredOn?.nodeId === nodeId) return this.desiredOn.places;
-    const isDesired = ({ group }: GroupPlace): boolean => desiredNodeIds(group).includes(nodeId);
+  groupsOnNode(nodeId: number): readonly GroupLocation[] {
+    if (this.desiredOn?.nodeId === nodeId) return this.desiredOn.locations;
+    const isDesired = ({ group }: GroupLocation): boolean => desiredNodeIds(group).includes(nodeId);
     if (this.candidates?.nodeId !== nodeId) {
       const groupIds = [...this.groups()].filter(isDesired).map(({ group }) => group.groupId);
       this.candidates = { nodeId, groupIds: new Set(groupIds) };
     }
-    const places: GroupPlace[] = [];
+    const locations: GroupLocation[] = [];
     for (const groupId of this.candidates.groupIds) {
-      const place = this.place(groupId);
-      if (place !== undefined && isDesired(place)) places.push(place);
+      const location = this.locate(groupId);
+      if (location !== undefined && isDesired(location)) locations.push(location);
     }
-    this.desiredOn = { nodeId, places };
-    return places;
+    this.desiredOn = { nodeId, locations };
+    return locations;
   }
 
-  *groups(): IterableIterator<GroupPlace> {
+  *groups(): IterableIterator<GroupLocation> {
     for (const table of this.topology.tables)
       for (const [slot, group] of table.groups.entries()) yield { table, slot, group };
   }
@@ -234,29 +238,29 @@ export class TopologyView {
   }
 
   /** Whether the replica's table was dropped, or the member was given up. It is then destroyed without a removal proof. */
-  isOver({ tableId, groupId, memberId }: ReplicaDescriptor): boolean {
-    return this.dropped.has(tableId) || this.isGivenUp(groupId, memberId);
+  isObsolete({ tableId, groupId, memberId }: ReplicaDescriptor): boolean {
+    return this.droppedTableIds.has(tableId) || this.isAbandoned(groupId, memberId);
   }
 
   /** Whether an operator has declared the member lost for good: its messages are ignored. Called for each message. */
-  isGivenUp(groupId: number, member: MemberId): boolean {
-    return this.recoveries.size > 0 && this.recoveries.get(groupId)?.givenUp.has(member) === true;
+  isAbandoned(groupId: number, member: MemberId): boolean {
+    return this.recoveries.size > 0 && this.recoveries.get(groupId)?.abandoned.has(member) === true;
   }
 }
 
-function layoutOf({ tables }: Topology): number {
+function hashLayout({ tables }: Topology): number {
   let sum = 0;
   for (const { tableId, starts } of tables)
-    if (starts !== undefined) sum = (Math.imul(sum, 31) + hashOf(starts) + tableId) | 0;
+    if (starts !== undefined) sum = (Math.imul(sum, 31) + hashSlotBoundaries(starts) + tableId) | 0;
   return sum;
 }
 
 /** A table that has not changed keeps its list of starts, and so its hash. */
 const hashes = new WeakMap<readonly Position[], number>();
 
-function hashOf(starts: readonly Position[]): number {
+function hashSlotBoundaries(starts: readonly Position[]): number {
   const add = (sum: number, start: Position): number =>
-    (Math.imul(sum, 31) + (isByName(start) ? hash32(keyOf(start)) : start)) | 0;
+    (Math.imul(sum, 31) + (isByName(start) ? hash32(fromKeyName(start)) : start)) | 0;
   const hash = hashes.get(starts) ?? starts.reduce(add, 1);
   hashes.set(starts, hash);
   return hash;
@@ -264,14 +268,18 @@ function hashOf(starts: readonly Position[]): number {
 
 interface RecoveryView {
   readonly survivor: MemberId;
-  readonly givenUp: ReadonlySet<MemberId>;
+  readonly abandoned: ReadonlySet<MemberId>;
 }
 
 function recoveryView({ survivor, givenUp }: Recovery): RecoveryView {
-  const idOf = ({ nodeId, incarnation }: GroupMember): MemberId => memberOf(nodeId, incarnation);
-  return { survivor: idOf(survivor), givenUp: new Set(givenUp.map(idOf)) };
+  const idOf = ({ nodeId, incarnation }: GroupMember): MemberId => toMemberId(nodeId, incarnation);
+  return { survivor: idOf(survivor), abandoned: new Set(givenUp.map(idOf)) };
 }
 
-function hasOtherMembers(known: GroupInfo | undefined, group: GroupInfo): boolean {
-  return known !== undefined && known !== group && desiredOf(known).join() !== desiredOf(group).join();
+function haveMembersChanged(previous: GroupInfo | undefined, group: GroupInfo): boolean {
+  return (
+    previous !== undefined &&
+    previous !== group &&
+    desiredMemberIds(previous).join() !== desiredMemberIds(group).join()
+  );
 }

@@ -1,24 +1,24 @@
 /** Delivers a committed unit's effects to the slots other than its home, with retries. When all have them, the home forgets the unit. */
 import type { Env } from '../../runtime/env.js';
-import type { SlotEffects, Step } from '../../slot/model/internal-commands.js';
-import { stepGroup } from '../../slot/model/request-body.js';
+import type { InternalCommand, ParticipantWriteSet } from '../../slot/model/internal-commands.js';
+import { internalBatch } from '../../slot/model/request-body.js';
 import type { SessionQueue } from '../routing/session-queue.js';
 import { sendToSlot } from '../routing/session-queue.js';
 
 /** Pause before a failed write is retried. */
-const AGAIN_MS = 200;
+const RETRY_INTERVAL_MS = 200;
 
-export class Finisher {
-  private readonly units = new Set<string>();
+export class CommitResolver {
+  private readonly inProgress = new Set<string>();
   private closed = false;
 
   constructor(
     private readonly env: Env,
     private readonly session: () => SessionQueue,
     /** Whether this node leads the home. If not, the next leader finds the unfinished units in the home's log. */
-    private readonly leads: (home: number) => boolean,
+    private readonly isLeader: (coordinator: number) => boolean,
     /** Whether the group was merged into another. A merge waits for all units, so nothing is left to deliver there. */
-    private readonly isGone: (groupId: number) => boolean,
+    private readonly isGroupGone: (groupId: number) => boolean,
   ) {}
 
   close(): void {
@@ -26,27 +26,37 @@ export class Finisher {
   }
 
   /** Does nothing if the unit is already being finished. */
-  finish(unit: string, home: number, others: readonly SlotEffects[]): void {
-    if (this.units.has(unit)) return;
-    this.units.add(unit);
-    void this.bring(unit, home, others).then(() => this.units.delete(unit));
+  resolve(txnId: string, coordinator: number, participants: readonly ParticipantWriteSet[]): void {
+    if (this.inProgress.has(txnId)) return;
+    this.inProgress.add(txnId);
+    void this.deliverWriteSets(txnId, coordinator, participants).then(() => this.inProgress.delete(txnId));
   }
 
-  private async bring(unit: string, home: number, others: readonly SlotEffects[]): Promise<void> {
+  private async deliverWriteSets(
+    txnId: string,
+    coordinator: number,
+    participants: readonly ParticipantWriteSet[],
+  ): Promise<void> {
     const finished = await Promise.all(
-      others.map(({ groupId, effects }) => this.write(home, groupId, { kind: 'finish', unit, effects })),
+      participants.map(({ groupId, writeSet }) =>
+        this.writeWithRetry(coordinator, groupId, { kind: 'finish', txnId, writeSet }),
+      ),
     );
-    if (finished.every((isFinished) => isFinished) && others.length > 0)
-      await this.write(home, home, { kind: 'forget', unit });
+    if (finished.every((isFinished) => isFinished) && participants.length > 0)
+      await this.writeWithRetry(coordinator, coordinator, { kind: 'forget', txnId });
   }
 
   /** Retries a step until it is done; steps are idempotent. False: this node stops or no longer leads the home, and the next leader goes on. */
-  private async write(home: number, groupId: number, step: Step): Promise<boolean> {
-    const group = stepGroup(step);
-    while (!this.closed && this.leads(home)) {
-      const outcome = await sendToSlot(this.session(), groupId, 'write', group);
-      if (outcome.kind === 'done' || this.isGone(groupId)) return true;
-      await new Promise<void>((resolve) => void this.env.after(AGAIN_MS, resolve));
+  private async writeWithRetry(
+    coordinator: number,
+    groupId: number,
+    command: InternalCommand,
+  ): Promise<boolean> {
+    const body = internalBatch(command);
+    while (!this.closed && this.isLeader(coordinator)) {
+      const outcome = await sendToSlot(this.session(), groupId, 'write', body);
+      if (outcome.kind === 'done' || this.isGroupGone(groupId)) return true;
+      await new Promise<void>((resolve) => void this.env.after(RETRY_INTERVAL_MS, resolve));
     }
     return false;
   }

@@ -5,238 +5,254 @@
  * node's memory only says which units may still commit in the term that it leads.
  */
 
-import { SHARED_LOCKS_LEVEL, UNLOGGED_READS_LEVEL } from '../../cluster/features.js';
+import { READ_VALIDATION_LEVEL, SHARED_LOCKS_LEVEL } from '../../cluster/features.js';
 import type { TableInfo } from '../../cluster/topology.js';
-import { findRow, isRead } from '../../commands/core/command-table.js';
-import { keyElsewhere } from '../../commands/keys/databases.js';
+import { isRead, lookupCommand } from '../../commands/core/command-table.js';
+import { keyInOtherDatabase } from '../../commands/keys/databases.js';
 import { integer, type Reply } from '../../resp/reply.js';
 import type { Env, Timer } from '../../runtime/env.js';
-import { isOfWholeSlot } from '../../slot/model/internal-commands.js';
+import { coversWholeSlot } from '../../slot/model/internal-commands.js';
 import type { Interval } from '../../slot/model/position.js';
-import { type Group, stepGroup } from '../../slot/model/request-body.js';
+import { internalBatch, type RequestBody } from '../../slot/model/request-body.js';
 import type { StateMachine } from '../../slot/model/state-machine.js';
 import { intervalOfGroup } from '../../slot/model/table-layout.js';
-import { Trials } from '../../slot/read-only-fast-path.js';
+import { ReadOnlyFastPath } from '../../slot/read-only-fast-path.js';
 import type { Outcome, SlotRequest } from '../../slot/requests/request.js';
 import { invariant } from '../../util/assert.js';
 import { maxOf } from '../../util/lists.js';
 import type { NodeSlot } from '../node-slot.js';
-import type { Channels } from '../pubsub/pubsub.js';
-import type { Replicas, UnitDriver } from '../replicas/replicas.js';
-import { declaredLocks, joinedLocks, type LocksByGroup, type Unit } from '../routing/dist-txn.js';
+import type { PubSub } from '../pubsub/pubsub.js';
+import type { DistTxnDriver, Replicas } from '../replicas/replicas.js';
+import { type DistTxn, declaredLocks, type LocksByGroup, mergeLocks } from '../routing/dist-txn.js';
 import type { RouteOutcome } from '../routing/route.js';
 import type { Router } from '../routing/router.js';
 import { SessionQueue, sendToSlot } from '../routing/session-queue.js';
 import type { CommandCosts } from '../stats/command-costs.js';
 import type { TopologyView } from '../topology/topology-view.js';
-import { Finisher } from './commit-resolver.js';
-import { refusalOf, tellAll, UnitRun, type UnitRunParts } from './coordinator.js';
-import { type QueuedUnit, UnitQueue } from './dist-txn-queue.js';
-import { ReadRun } from './optimistic-read.js';
-import { CHECK_MS, OrphanLocks } from './orphan-locks.js';
+import { CommitResolver } from './commit-resolver.js';
+import { publishNotices, TxnCoordinator, type TxnCoordinatorDeps, toRejection } from './coordinator.js';
+import { DistTxnQueue, type QueuedDistTxn } from './dist-txn-queue.js';
+import { OptimisticRead } from './optimistic-read.js';
+import { OrphanLocks, SWEEP_INTERVAL_MS } from './orphan-locks.js';
 
-interface UnitsNode {
+interface DistTxnNode {
   readonly incarnation: string;
   readonly router: Router;
-  readonly channels: Pick<Channels, 'keysAreFollowed' | 'tellAll'>;
-  readonly view: { readonly costs: Pick<CommandCosts, 'around'> };
+  readonly pubsub: Pick<PubSub, 'needsKeyEvents' | 'publishNotices'>;
+  readonly view: { readonly costs: Pick<CommandCosts, 'instrument'> };
   topology(): TopologyView;
-  publishedTopology(): Pick<TopologyView, 'isGone'>;
+  publishedTopology(): Pick<TopologyView, 'isGroupGone'>;
 }
 
-export interface UnitsHost {
+export interface DistTxnManagerDeps {
   readonly env: Env;
   readonly replicas: Replicas;
-  readonly machine: StateMachine<Reply>;
-  readonly node: UnitsNode;
-  fatal(why: unknown): void;
+  readonly stateMachine: StateMachine<Reply>;
+  readonly node: DistTxnNode;
+  fatal(reason: unknown): void;
 }
 
 /** A unit as it came from a client's node. */
-interface PendingUnit extends QueuedUnit {
-  readonly unit: Unit;
+interface PendingDistTxn extends QueuedDistTxn {
+  readonly distTxn: DistTxn;
   /** The topology by which `locks` assigns keys to groups. */
   readonly topology: TopologyView;
   readonly deadlineMs: number;
-  answer(outcome: Outcome<Reply>): void;
+  complete(outcome: Outcome<Reply>): void;
 }
 
 /** Units whose home this node leads in this term. */
-interface Home {
+interface CoordinatorState {
   readonly slot: NodeSlot;
   readonly term: number;
-  readonly queue: UnitQueue<PendingUnit>;
+  readonly queue: DistTxnQueue<PendingDistTxn>;
 }
 
 /** Attempts at a read-only unit without locks. */
-const READS_MAX = 3;
+const OPTIMISTIC_ATTEMPTS_MAX = 3;
 /** Units that this node drives or queues at a time; more are refused. */
-const UNITS_MAX = 4096;
-const NOT_LEADER = { kind: 'refused', why: 'notLeader' } as const;
-const TIMED_OUT = { kind: 'refused', why: 'timeout' } as const;
-/** The reply to `isOpen` for a unit that may still commit. */
-const MAY_YET_BE = integer(1);
+const PENDING_TXNS_MAX = 4096;
+const NOT_LEADER = { kind: 'refused', reason: 'notLeader' } as const;
+const TIMED_OUT = { kind: 'refused', reason: 'timeout' } as const;
+/** The reply to `checkTxnStatus` for a unit that may still commit. */
+const MAY_STILL_COMMIT = integer(1);
 
-export class Units implements UnitDriver {
+export class DistTxnManager implements DistTxnDriver {
   /** Ids of the units that may still commit in the term in which this node leads their home. */
-  private readonly underWay = new Set<string>();
+  private readonly inProgress = new Set<string>();
   /** Key: the home's group. */
-  private readonly homes = new Map<number, Home>();
+  private readonly coordinators = new Map<number, CoordinatorState>();
   /** Remembers which commands and scripts wrote when they were tried as reads. */
-  private readonly trials = new Trials();
-  private readonly finisher: Finisher;
+  private readonly readOnlyFastPath = new ReadOnlyFastPath();
+  private readonly resolver: CommitResolver;
   private readonly orphans: OrphanLocks;
   private timer: Timer | undefined;
-  private runs = 0;
-  private count = 0;
+  private lastTxnNumber = 0;
+  private pendingCount = 0;
 
-  constructor(private readonly host: UnitsHost) {
-    const { env, replicas, node } = host;
-    let own: SessionQueue | undefined;
+  constructor(private readonly deps: DistTxnManagerDeps) {
+    const { env, replicas, node } = deps;
+    let sessionQueue: SessionQueue | undefined;
     const session = (): SessionQueue => {
-      own ??= new SessionQueue(node.router, `${node.incarnation}:units`);
-      return own;
+      sessionQueue ??= new SessionQueue(node.router, `${node.incarnation}:units`);
+      return sessionQueue;
     };
     // Locks and effects are dropped for a group that is gone, so a routing hint is not enough here.
-    const isGone = (groupId: number): boolean => node.publishedTopology().isGone(groupId);
+    const isGone = (groupId: number): boolean => node.publishedTopology().isGroupGone(groupId);
     const isLeader = (groupId: number): boolean => replicas.get(groupId)?.isLeader === true;
-    this.finisher = new Finisher(env, session, isLeader, isGone);
-    const isUnderWay = (unit: string): boolean => this.underWay.has(unit);
+    this.resolver = new CommitResolver(env, session, isLeader, isGone);
+    const isInProgress = (txnId: string): boolean => this.inProgress.has(txnId);
     this.orphans = new OrphanLocks(
       replicas,
-      replicas.newRestless(),
-      this.finisher,
+      replicas.trackActiveReplicas(),
+      this.resolver,
       session,
-      isUnderWay,
+      isInProgress,
       isGone,
     );
   }
 
   start(): void {
-    this.timer = this.host.env.after(CHECK_MS, () => {
+    this.timer = this.deps.env.after(SWEEP_INTERVAL_MS, () => {
       this.orphans.sweep();
-      for (const home of this.homes.values()) this.refuseInVain(home);
+      for (const coordinator of this.coordinators.values()) this.rejectExpired(coordinator);
       this.start();
     });
   }
 
   close(): void {
     this.timer?.cancel();
-    this.finisher.close();
+    this.resolver.close();
   }
 
   /** Answers whether a unit may still commit. Memory is checked before the log, so a unit that has committed in between is not missed. */
-  isOpen(groupId: number, request: SlotRequest<Reply>, unit: string, expectedTerm: number): void {
-    if (this.underWay.has(unit)) return request.done({ kind: 'done', replies: [MAY_YET_BE] });
+  checkTxnStatus(groupId: number, request: SlotRequest<Reply>, txnId: string, expectedTerm: number): void {
+    if (this.inProgress.has(txnId)) return request.done({ kind: 'done', replies: [MAY_STILL_COMMIT] });
     const done: typeof request.done = (outcome) => request.done(outcome);
-    this.host.replicas.execute(groupId, { ...request, kind: 'read', done }, expectedTerm);
+    this.deps.replicas.execute(groupId, { ...request, kind: 'read', done }, expectedTerm);
   }
 
   begin(
     groupId: number,
     request: Pick<SlotRequest<Reply>, 'deadlineMs' | 'done'>,
-    unit: Unit,
+    distTxn: DistTxn,
     expectedTerm: number,
   ): void {
-    const home = this.homeOf(groupId);
-    if (home === undefined || (expectedTerm !== 0 && expectedTerm !== home.term))
+    const coordinator = this.getCoordinatorState(groupId);
+    if (coordinator === undefined || (expectedTerm !== 0 && expectedTerm !== coordinator.term))
       return request.done(NOT_LEADER);
-    if (this.count >= UNITS_MAX) return request.done({ kind: 'refused', why: 'busy' });
-    const topology = this.host.node.topology();
-    if (!knowsTables(topology, unit)) return request.done(NOT_LEADER);
-    this.count++;
-    const answer = once((outcome: Outcome<Reply>) => {
-      this.count--;
+    if (this.pendingCount >= PENDING_TXNS_MAX) return request.done({ kind: 'refused', reason: 'busy' });
+    const topology = this.deps.node.topology();
+    if (!knowsTables(topology, distTxn)) return request.done(NOT_LEADER);
+    this.pendingCount++;
+    const complete = once((outcome: Outcome<Reply>) => {
+      this.pendingCount--;
       request.done(outcome);
     });
-    const pending: PendingUnit = {
-      ...{ unit, answer, deadlineMs: request.deadlineMs, isAlone: unit.watched.length > 0 },
-      ...{ topology, locks: this.locksIn(topology, unit) },
+    const pending: PendingDistTxn = {
+      ...{ distTxn, complete, deadlineMs: request.deadlineMs, isUnbatchable: distTxn.watched.length > 0 },
+      ...{ topology, locks: this.computeLocks(topology, distTxn) },
     };
-    const trials = this.trialsOf(unit, topology);
-    if (trials === undefined) home.queue.add(pending);
-    else this.readFirst(home, pending, trials).catch(this.host.fatal);
+    const fastPathNames = this.findFastPathNames(distTxn, topology);
+    if (fastPathNames === undefined) coordinator.queue.add(pending);
+    else this.tryOptimisticRead(coordinator, pending, fastPathNames).catch(this.deps.fatal);
   }
 
   /**
    * The names in `trials` of the unit's commands that may or may not write, such as scripts. undefined: the unit isn't tried as a read,
    * because it writes, is expected to, or has watched keys.
    */
-  private trialsOf({ watched, commands }: Unit, topology: TopologyView): readonly string[] | undefined {
-    if (watched.length > 0 || topology.featureLevel < UNLOGGED_READS_LEVEL) return undefined;
-    const trials: string[] = [];
+  private findFastPathNames(
+    { watched, commands }: DistTxn,
+    topology: TopologyView,
+  ): readonly string[] | undefined {
+    if (watched.length > 0 || topology.featureLevel < READ_VALIDATION_LEVEL) return undefined;
+    const fastPathNames: string[] = [];
     for (const { argv } of commands) {
-      const row = findRow(argv);
-      if (row !== undefined && isRead(row)) continue;
-      const name = this.host.machine.mayOnlyRead?.(argv);
+      const spec = lookupCommand(argv);
+      if (spec !== undefined && isRead(spec)) continue;
+      const name = this.deps.stateMachine.fastPathKey?.(argv);
       if (name === undefined) return undefined;
-      trials.push(name);
+      fastPathNames.push(name);
     }
-    return trials.every((name) => this.trials.isDue(name)) ? trials : undefined;
+    return fastPathNames.every((name) => this.readOnlyFastPath.shouldTry(name)) ? fastPathNames : undefined;
   }
 
   /** Tries the unit as a read without locks. Queues it for locks if it writes, or if its keys keep changing. */
-  private async readFirst(home: Home, pending: PendingUnit, trials: readonly string[]): Promise<void> {
-    for (let attempt = 0; attempt < READS_MAX; attempt++) {
-      const parts = this.partsOf(home, [pending]);
+  private async tryOptimisticRead(
+    coordinator: CoordinatorState,
+    pending: PendingDistTxn,
+    fastPathNames: readonly string[],
+  ): Promise<void> {
+    for (let attempt = 0; attempt < OPTIMISTIC_ATTEMPTS_MAX; attempt++) {
+      const coordinatorDeps = this.createCoordinatorDeps(coordinator, [pending]);
       // While the coordinator's time is ahead, other slots' keys would look expired. Locks wait until it is corrected.
-      if (parts === undefined || home.slot.clock.isAhead) break;
-      const outcome = await new ReadRun({ ...parts, mayWrite: trials.length > 0 }).run();
+      if (coordinatorDeps === undefined || coordinator.slot.clock.isAhead) break;
+      const outcome = await new OptimisticRead({
+        ...coordinatorDeps,
+        mayWrite: fastPathNames.length > 0,
+      }).run();
       if (outcome === 'changed') continue;
       if (outcome === 'writes') {
-        for (const name of trials) this.trials.wouldWrite(name);
+        for (const name of fastPathNames) this.readOnlyFastPath.recordWrite(name);
         break;
       }
       if ('kind' in outcome) {
         // A unit with locks may still succeed: it fetches rows in parts.
-        if (outcome.why === 'replyTooLarge') break;
-        return pending.answer(refusalOf(outcome.why));
+        if (outcome.reason === 'replyTooLarge') break;
+        return pending.complete(toRejection(outcome.reason));
       }
-      for (const name of trials) this.trials.hasRead(name);
-      tellAll(outcome.txns, parts.tell);
-      return pending.answer({ kind: 'done', replies: outcome.replies });
+      for (const name of fastPathNames) this.readOnlyFastPath.recordReadOnly(name);
+      publishNotices(outcome.txns, coordinatorDeps.publish);
+      return pending.complete({ kind: 'done', replies: outcome.replies });
     }
-    home.queue.add(pending);
+    coordinator.queue.add(pending);
   }
 
-  private locksIn(topology: TopologyView, unit: Unit): LocksByGroup {
+  private computeLocks(topology: TopologyView, distTxn: DistTxn): LocksByGroup {
     const tableOf = (tableId: number): TableInfo => topology.tableById(tableId)!;
-    return declaredLocks(unit, this.host.machine, tableOf, topology.featureLevel >= SHARED_LOCKS_LEVEL);
+    return declaredLocks(
+      distTxn,
+      this.deps.stateMachine,
+      tableOf,
+      topology.featureLevel >= SHARED_LOCKS_LEVEL,
+    );
   }
 
-  private homeOf(groupId: number): Home | undefined {
-    const slot = this.host.replicas.get(groupId);
+  private getCoordinatorState(groupId: number): CoordinatorState | undefined {
+    const slot = this.deps.replicas.get(groupId);
     if (slot?.isLeader !== true) return undefined;
-    const known = this.homes.get(groupId);
-    if (known !== undefined && leads(known)) return known;
+    const existing = this.coordinators.get(groupId);
+    if (existing !== undefined && isStillLeader(existing)) return existing;
     const { term } = slot.raft;
-    const queue = new UnitQueue<PendingUnit>((units) => this.drive(home, units));
-    const home: Home = { slot, term, queue };
-    if (known !== undefined) this.refuseInVain(known);
-    this.homes.set(groupId, home);
-    return home;
+    const queue = new DistTxnQueue<PendingDistTxn>((txns) => this.runBatch(coordinator, txns));
+    const coordinator: CoordinatorState = { slot, term, queue };
+    if (existing !== undefined) this.rejectExpired(existing);
+    this.coordinators.set(groupId, coordinator);
+    return coordinator;
   }
 
   /** Refuses the queued units whose deadline has passed, or all of them if this node no longer leads the home in that term. */
-  private refuseInVain(home: Home): void {
-    const nowMs = this.host.env.monotonicMs();
-    const isLed = leads(home);
-    const isInVain = ({ deadlineMs }: PendingUnit): boolean => !isLed || deadlineMs <= nowMs;
-    for (const { answer } of home.queue.takeWaiting(isInVain)) answer(isLed ? TIMED_OUT : NOT_LEADER);
+  private rejectExpired(coordinator: CoordinatorState): void {
+    const nowMs = this.deps.env.monotonicMs();
+    const isLeader = isStillLeader(coordinator);
+    const shouldReject = ({ deadlineMs }: PendingDistTxn): boolean => !isLeader || deadlineMs <= nowMs;
+    for (const { complete } of coordinator.queue.takeWaiting(shouldReject))
+      complete(isLeader ? TIMED_OUT : NOT_LEADER);
   }
 
   /** Runs a batch as one unit and splits the replies. If the batch fails as a whole, for example by its size, each unit runs alone. */
-  private async drive(home: Home, units: readonly PendingUnit[]): Promise<void> {
-    const outcome = await this.runOne(home, units);
-    if (units.length > 1 && isOfTheWhole(outcome, units)) {
-      await Promise.all(units.map((one) => this.drive(home, [one])));
+  private async runBatch(coordinator: CoordinatorState, txns: readonly PendingDistTxn[]): Promise<void> {
+    const outcome = await this.runAsOneTxn(coordinator, txns);
+    if (txns.length > 1 && isBatchFailure(outcome, txns)) {
+      await Promise.all(txns.map((txn) => this.runBatch(coordinator, [txn])));
       return;
     }
     let at = 0;
-    for (const { unit, answer } of units) {
-      const isShared = outcome.kind === 'done' && units.length > 1;
-      const to = at + unit.commands.length;
-      answer(isShared ? { ...outcome, replies: outcome.replies.slice(at, to) } : outcome);
+    for (const { distTxn, complete } of txns) {
+      const shouldSplitReplies = outcome.kind === 'done' && txns.length > 1;
+      const to = at + distTxn.commands.length;
+      complete(shouldSplitReplies ? { ...outcome, replies: outcome.replies.slice(at, to) } : outcome);
       at = to;
     }
   }
@@ -246,56 +262,62 @@ export class Units implements UnitDriver {
    *
    * Locks and effects use one topology: a change to a key that was locked in one slot and assigned to another would be lost.
    */
-  private runOne(home: Home, units: readonly PendingUnit[]): Promise<Outcome<Reply>> {
-    const { env, node, fatal } = this.host;
-    const parts = this.partsOf(home, units);
-    if (parts === undefined) return Promise.resolve(NOT_LEADER);
-    const { id, sender } = parts;
-    if (parts.deadlineMs <= env.monotonicMs()) return Promise.resolve(TIMED_OUT);
-    return new Promise((answer) => {
-      let late: Timer | undefined;
-      const run = new UnitRun({
-        ...parts,
-        commit: (step) => {
+  private runAsOneTxn(
+    coordinator: CoordinatorState,
+    txns: readonly PendingDistTxn[],
+  ): Promise<Outcome<Reply>> {
+    const { env, node, fatal } = this.deps;
+    const coordinatorDeps = this.createCoordinatorDeps(coordinator, txns);
+    if (coordinatorDeps === undefined) return Promise.resolve(NOT_LEADER);
+    const { id, sender } = coordinatorDeps;
+    if (coordinatorDeps.deadlineMs <= env.monotonicMs()) return Promise.resolve(TIMED_OUT);
+    return new Promise((complete) => {
+      let commitTimer: Timer | undefined;
+      const txnCoordinator = new TxnCoordinator({
+        ...coordinatorDeps,
+        commit: (command) => {
           // A deposed leader may learn the outcome much later. The unit stays under way until then, but its client gets `unknown` on time.
-          late = env.after(node.router.settings.requestTimeoutMs, () => answer({ kind: 'unknown' }));
-          return sender.atHome('write', stepGroup(step), Number.POSITIVE_INFINITY);
+          commitTimer = env.after(node.router.settings.requestTimeoutMs, () => complete({ kind: 'unknown' }));
+          return sender.sendToCoordinator('write', internalBatch(command), Number.POSITIVE_INFINITY);
         },
-        finish: (others) => this.finisher.finish(id, parts.home, others),
+        resolve: (others) => this.resolver.resolve(id, coordinatorDeps.coordinator, others),
       });
-      this.underWay.add(id);
-      run.run().then((outcome) => {
-        this.underWay.delete(id);
-        late?.cancel();
-        answer(outcome);
+      this.inProgress.add(id);
+      txnCoordinator.run().then((outcome) => {
+        this.inProgress.delete(id);
+        commitTimer?.cancel();
+        complete(outcome);
       }, fatal);
     });
   }
 
   /** The parts for running these units as one; undefined if this node doesn't know all their tables. */
-  private partsOf(
-    { slot, term }: Home,
-    units: readonly PendingUnit[],
-  ): (Omit<UnitRunParts, 'commit' | 'finish'> & { readonly sender: UnitSender }) | undefined {
-    const { env, machine, node } = this.host;
-    const home = slot.descriptor.groupId;
+  private createCoordinatorDeps(
+    { slot, term }: CoordinatorState,
+    txns: readonly PendingDistTxn[],
+  ): (Omit<TxnCoordinatorDeps, 'commit' | 'resolve'> & { readonly sender: DistTxnSender }) | undefined {
+    const { env, stateMachine, node } = this.deps;
+    const coordinator = slot.descriptor.groupId;
     const topology = node.topology();
-    const mayBeOne = units.length === 1 || units.every(({ unit }) => unit.watched.length === 0);
-    invariant(mayBeOne, 'a unit with watched keys is in a batch', { home, units: units.length });
-    const unit: Unit = {
+    const isBatchable = txns.length === 1 || txns.every(({ distTxn }) => distTxn.watched.length === 0);
+    invariant(isBatchable, 'a unit with watched keys is in a batch', {
+      home: coordinator,
+      units: txns.length,
+    });
+    const distTxn: DistTxn = {
       kind: 'unit',
-      watched: units[0]!.unit.watched,
-      commands: units.flatMap(({ unit: { commands } }) => commands),
+      watched: txns[0]!.distTxn.watched,
+      commands: txns.flatMap(({ distTxn: { commands } }) => commands),
     };
-    const deadlineMs = maxOf(units.map((one) => one.deadlineMs));
-    if (!knowsTables(topology, unit)) return undefined;
-    const locks = joinedLocks(
-      units.map((one) => (one.topology === topology ? one.locks : this.locksIn(topology, one.unit))),
+    const deadlineMs = maxOf(txns.map((txn) => txn.deadlineMs));
+    if (!knowsTables(topology, distTxn)) return undefined;
+    const locks = mergeLocks(
+      txns.map((txn) => (txn.topology === topology ? txn.locks : this.computeLocks(topology, txn.distTxn))),
     );
-    const id = `${home}.${term}.${node.incarnation}.${++this.runs}`;
+    const id = `${coordinator}.${term}.${node.incarnation}.${++this.lastTxnNumber}`;
     const { requestTimeoutMs } = node.router.settings;
     const nextDeadlineMs = (): number => env.monotonicMs() + requestTimeoutMs;
-    const sender = new UnitSender(
+    const sender = new DistTxnSender(
       new SessionQueue(node.router, `unit:${id}`),
       slot,
       term,
@@ -303,77 +325,96 @@ export class Units implements UnitDriver {
       nextDeadlineMs,
     );
     return {
-      ...{ sender, env, machine: node.view.costs.around(machine) },
-      ...{ id, home, topology, unit, locks, deadlineMs },
+      ...{ sender, env, stateMachine: node.view.costs.instrument(stateMachine) },
+      ...{ id, coordinator, topology, distTxn, locks, deadlineMs },
       nowMs: () => slot.clock.nowMs(),
-      internal: (name) => slot.state.internal.get(name),
-      ask: (kind, groupId, group) => {
-        const table = topology.place(groupId)?.table;
+      readInternal: (name) => slot.state.internal.get(name),
+      send: (kind, groupId, body) => {
+        const table = topology.locate(groupId)?.table;
         // A step on a whole slot names no key, so it carries the slot's interval: the slot refuses it after a split or merge.
-        const isOfAll = table?.starts !== undefined && group.kind === 'step' && isOfWholeSlot(group.step);
-        return sender.ask(kind, groupId, group, isOfAll ? intervalOfGroup(table, groupId) : undefined);
+        const isWholeSlotCommand =
+          table?.starts !== undefined && body.kind === 'step' && coversWholeSlot(body.command);
+        return sender.send(
+          kind,
+          groupId,
+          body,
+          isWholeSlotCommand ? intervalOfGroup(table, groupId) : undefined,
+        );
       },
-      isFollowed: node.channels.keysAreFollowed,
-      tell: (notices, groupId) => node.channels.tellAll(notices, groupId),
+      keyspaceEventsEnabled: node.pubsub.needsKeyEvents,
+      publish: (notices, groupId) => node.pubsub.publishNotices(notices, groupId),
     };
   }
 }
 
-function knowsTables(topology: TopologyView, { commands }: Unit): boolean {
-  const ids = commands.flatMap(({ tableId, argv }) => [tableId, keyElsewhere(argv)?.tableId ?? tableId]);
+function knowsTables(topology: TopologyView, { commands }: DistTxn): boolean {
+  const ids = commands.flatMap(({ tableId, argv }) => [
+    tableId,
+    keyInOtherDatabase(argv)?.tableId ?? tableId,
+  ]);
   return ids.every((tableId) => topology.tableById(tableId) !== undefined);
 }
 
-function leads({ slot, term }: Home): boolean {
+function isStillLeader({ slot, term }: CoordinatorState): boolean {
   return slot.isLeader && slot.raft.term === term;
 }
 
 /** Whether the batch failed as a whole, with a refusal or one error for all commands, which may be due to only one of its units. */
-function isOfTheWhole(outcome: Outcome<Reply>, units: readonly PendingUnit[]): boolean {
-  if (outcome.kind === 'refused') return outcome.why !== 'notLeader';
-  const commands = units.reduce((sum, { unit }) => sum + unit.commands.length, 0);
+function isBatchFailure(outcome: Outcome<Reply>, txns: readonly PendingDistTxn[]): boolean {
+  if (outcome.kind === 'refused') return outcome.reason !== 'notLeader';
+  const commands = txns.reduce((sum, { distTxn }) => sum + distTxn.commands.length, 0);
   return outcome.kind === 'done' && outcome.replies.length !== commands;
 }
 
 /** Sends one unit's requests to the slots. */
-class UnitSender {
+class DistTxnSender {
   constructor(
     private readonly queue: SessionQueue,
-    private readonly home: NodeSlot,
+    private readonly coordinator: NodeSlot,
     private readonly term: number,
     private readonly deadlineMs: number,
     /** The deadline of a request that is made now. */
     private readonly nextDeadlineMs: () => number,
   ) {}
 
-  async ask(
+  async send(
     kind: 'read' | 'write',
     groupId: number,
-    group: Group,
-    meant: Interval | undefined,
+    body: RequestBody,
+    expectedRange: Interval | undefined,
   ): Promise<RouteOutcome> {
-    if (groupId !== this.home.descriptor.groupId) return sendToSlot(this.queue, groupId, kind, group, meant);
+    if (groupId !== this.coordinator.descriptor.groupId)
+      return sendToSlot(this.queue, groupId, kind, body, expectedRange);
     // A large unit may be past its deadline by now. Each request still gets the usual timeout, as it would at any other slot.
-    const outcome = await this.atHome(kind, group, Math.max(this.deadlineMs, this.nextDeadlineMs()), meant);
+    const outcome = await this.sendToCoordinator(
+      kind,
+      body,
+      Math.max(this.deadlineMs, this.nextDeadlineMs()),
+      expectedRange,
+    );
     const { node } = this.queue.router;
-    if (outcome.kind === 'refused' && outcome.why === 'moved')
-      node.rangeReported(groupId, this.home.state.range, node.topology().epoch);
+    if (outcome.kind === 'refused' && outcome.reason === 'moved')
+      node.rangeReported(groupId, this.coordinator.state.range, node.topology().epoch);
     return outcome;
   }
 
   /** Sends a request to the local home replica, which refuses it outside the term in which the unit began. */
-  atHome(
+  sendToCoordinator(
     kind: 'read' | 'write',
-    group: Group,
+    body: RequestBody,
     deadlineMs: number,
-    meant?: Interval,
+    expectedRange?: Interval,
   ): Promise<Parameters<SlotRequest<Reply>['done']>[0]> {
-    const { home, term } = this;
+    const { coordinator, term } = this;
     const session = this.queue.name;
-    const replies = kind === 'read' ? home.admission.readNow(session, group, term, meant) : undefined;
+    const replies =
+      kind === 'read' ? coordinator.admission.tryReadNow(session, body, term, expectedRange) : undefined;
     if (replies !== undefined) return Promise.resolve({ kind: 'done', replies });
     return new Promise((done) =>
-      home.execute({ session, kind, here: false, group, meant, deadlineMs, done }, term),
+      coordinator.execute(
+        { session, kind, allowFollowerRead: false, body, expectedRange, deadlineMs, done },
+        term,
+      ),
     );
   }
 }

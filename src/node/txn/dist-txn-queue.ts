@@ -6,73 +6,73 @@
  *
  * Left out: conflicts with units of other homes, and on undeclared keys. Those wait in the slots (slot/requests/lock-queue.ts).
  */
-import { type Lock, type LockMode, LockTable } from '../../slot/model/lock-table.js';
-import { joinedLocks, type LocksByGroup } from '../routing/dist-txn.js';
+import { type KeyLockSet, type LockMode, LockTable } from '../../slot/model/lock-table.js';
+import { type LocksByGroup, mergeLocks } from '../routing/dist-txn.js';
 
-export interface QueuedUnit {
+export interface QueuedDistTxn {
   /** The keys that it has declared. */
   readonly locks: LocksByGroup;
   /** The unit depends on watched keys and may fail because of them, so it is never batched. */
-  readonly isAlone: boolean;
+  readonly isUnbatchable: boolean;
 }
 
 /** Units in one batch; the rest wait for a later one. */
 const BATCH_MAX = 64;
 
-export class UnitQueue<One extends QueuedUnit> {
-  private readonly running = new LockTable<readonly One[]>();
-  private readonly waiting = new LockTable<One>();
-  private line: One[] = [];
+export class DistTxnQueue<Item extends QueuedDistTxn> {
+  private readonly running = new LockTable<readonly Item[]>();
+  private readonly waiting = new LockTable<Item>();
+  private queue: Item[] = [];
 
   constructor(
     /** Runs a batch, and resolves when its keys are free again. */
-    private readonly run: (units: readonly One[]) => Promise<void>,
+    private readonly run: (txns: readonly Item[]) => Promise<void>,
   ) {}
 
-  add(one: One): void {
-    if (this.mayStart(one) && !isInTheWay(this.waiting, one)) return this.start([one]);
-    this.line.push(one);
-    this.waiting.set(one, flat(one.locks));
+  add(txn: Item): void {
+    if (this.mayStart(txn) && !hasConflict(this.waiting, txn)) return this.start([txn]);
+    this.queue.push(txn);
+    this.waiting.set(txn, flattenLocks(txn.locks));
   }
 
-  private mayStart(one: One): boolean {
-    return one.isAlone || !isInTheWay(this.running, one);
+  private mayStart(txn: Item): boolean {
+    return txn.isUnbatchable || !hasConflict(this.running, txn);
   }
 
   /** Removes and returns the matching units that have not started. */
-  takeWaiting(which: (one: One) => boolean): readonly One[] {
-    const taken = this.line.filter(which);
-    this.line = this.line.filter((one) => !which(one));
-    for (const one of taken) this.waiting.set(one, undefined);
-    return taken;
+  takeWaiting(predicate: (txn: Item) => boolean): readonly Item[] {
+    const removed = this.queue.filter(predicate);
+    this.queue = this.queue.filter((txn) => !predicate(txn));
+    for (const txn of removed) this.waiting.set(txn, undefined);
+    return removed;
   }
 
-  private start(units: readonly One[]): void {
-    this.running.set(units, flat(joinedLocks(units.map(({ locks }) => locks))));
-    void this.run(units).then(() => {
-      this.running.set(units, undefined);
+  private start(txns: readonly Item[]): void {
+    this.running.set(txns, flattenLocks(mergeLocks(txns.map(({ locks }) => locks))));
+    void this.run(txns).then(() => {
+      this.running.set(txns, undefined);
       this.startNext();
     });
   }
 
   private startNext(): void {
-    const free = this.line.filter((one) => this.mayStart(one));
-    const batch = free.filter(({ isAlone }) => !isAlone).slice(0, BATCH_MAX);
-    const alone = free.filter(({ isAlone }) => isAlone);
-    const started = new Set([...batch, ...alone]);
-    this.takeWaiting((one) => started.has(one));
-    for (const one of alone) this.start([one]);
+    const runnable = this.queue.filter((txn) => this.mayStart(txn));
+    const batch = runnable.filter(({ isUnbatchable }) => !isUnbatchable).slice(0, BATCH_MAX);
+    const unbatchable = runnable.filter(({ isUnbatchable }) => isUnbatchable);
+    const started = new Set([...batch, ...unbatchable]);
+    this.takeWaiting((txn) => started.has(txn));
+    for (const txn of unbatchable) this.start([txn]);
     if (batch.length > 0) this.start(batch);
   }
 }
 
-function isInTheWay<Owner>(table: LockTable<Owner>, { locks }: QueuedUnit): boolean {
-  for (const [name, mode] of flat(locks)) if (table.isInTheWay(name, mode)) return true;
+function hasConflict<Owner>(table: LockTable<Owner>, { locks }: QueuedDistTxn): boolean {
+  for (const [name, mode] of flattenLocks(locks)) if (table.hasConflict(name, mode)) return true;
   return false;
 }
 
 /** Merges the locks of all groups into one, prefixing each key with its group id. */
-function flat(locks: LocksByGroup): Lock {
+function flattenLocks(locks: LocksByGroup): KeyLockSet {
   const all = [...locks].flatMap(([groupId, lock]) =>
     [...lock].map(([name, mode]): [string, LockMode] => [`${groupId}/${name}`, mode]),
   );

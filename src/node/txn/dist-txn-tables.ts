@@ -7,30 +7,30 @@
 
 import type { TableInfo } from '../../cluster/topology.js';
 import { positionOfRow } from '../../slot/engine/range-mapped-engine.js';
-import { keyInState, keyOf, rowName } from '../../slot/model/key-encoding.js';
-import { groupOf, groupOfKey, isByRange } from '../../slot/model/table-layout.js';
+import { fromKeyName, keyInState, rowName } from '../../slot/model/key-encoding.js';
+import { groupIdAt, groupIdOfKey, isByRange } from '../../slot/model/table-layout.js';
 import type { KeyRecord, Notice } from '../../slot/model/txn.js';
 import { SlotState } from '../../slot/state/slot-state.js';
-import { type Changes, encodeEffects, type GenerationChanges } from '../../slot/state/write-set.js';
+import { encodeWriteSet, type GenerationChanges, type WriteSet } from '../../slot/state/write-set.js';
 import { invariant } from '../../util/assert.js';
-import type { KeyOfGroup } from '../routing/dist-txn.js';
+import type { GroupKey } from '../routing/dist-txn.js';
 import type { TopologyView } from '../topology/topology-view.js';
-import { RemoteRowsEngine, type RemoteRowsHost } from './remote-rows-engine.js';
-import { UnitTxn, type UnitTxnHost } from './table-txn.js';
+import { type RemoteRowsDeps, RemoteRowsEngine } from './remote-rows-engine.js';
+import { TableTxn, type TableTxnDeps } from './table-txn.js';
 
 /** Limit on the bytes that one unit fetches from slots. */
-const SEEN_BYTES_MAX = 67_108_864;
+const FETCHED_BYTES_MAX = 67_108_864;
 /** The unit has fetched more than SEEN_BYTES_MAX. */
-export class TooMuchSeen extends Error {}
+export class ReadLimitExceeded extends Error {}
 
-export class UnitTables {
-  private readonly rows = new Map<number, RemoteRowsEngine>();
-  private seenBytes = 0;
+export class DistTxnTables {
+  private readonly engines = new Map<number, RemoteRowsEngine>();
+  private fetchedBytes = 0;
 
   constructor(
-    private readonly unit: string | undefined,
+    private readonly txnId: string | undefined,
     private readonly topology: TopologyView,
-    private readonly host: Pick<RemoteRowsHost, 'isLocked' | 'readRows'>,
+    private readonly deps: Pick<RemoteRowsDeps, 'isLocked' | 'readRows'>,
   ) {}
 
   /** A unit names only tables that its home knows (dist-txn-manager.ts). */
@@ -38,80 +38,83 @@ export class UnitTables {
     return this.topology.tableById(tableId)!;
   }
 
-  ofGroup(groupId: number): TableInfo | undefined {
-    return this.topology.place(groupId)?.table;
+  tableOfGroup(groupId: number): TableInfo | undefined {
+    return this.topology.locate(groupId)?.table;
   }
 
-  keysIn(tableId: number, keys: readonly Buffer[]): readonly KeyOfGroup[] {
-    return keys.map((key) => ({ groupId: groupOfKey(this.get(tableId), key), key }));
+  keysIn(tableId: number, keys: readonly Buffer[]): readonly GroupKey[] {
+    return keys.map((key) => ({ groupId: groupIdOfKey(this.get(tableId), key), key }));
   }
 
   /** Caches a record that came with the reply to a lock. */
-  offer(groupId: number, key: Buffer, row: Buffer | undefined): void {
-    const table = this.ofGroup(groupId);
-    if (table !== undefined) this.rowsOf(table.tableId).offer(rowName(key, isByRange(table)), row);
+  cacheRecord(groupId: number, key: Buffer, row: Buffer | undefined): void {
+    const table = this.tableOfGroup(groupId);
+    if (table !== undefined) this.getEngine(table.tableId).cacheRow(rowName(key, isByRange(table)), row);
   }
 
   /** Drops all cached rows, after the unit has released its locks. */
-  forget(): void {
-    for (const rows of this.rows.values()) rows.forget();
-    this.seenBytes = 0;
+  clearCache(): void {
+    for (const engine of this.engines.values()) engine.clearCache();
+    this.fetchedBytes = 0;
   }
 
   /** The keys that were read without a lock since the last call. */
-  takeUnlocked(): readonly KeyOfGroup[] {
-    return [...this.rows].flatMap(([tableId, rows]) => this.keysIn(tableId, rows.takeUnlocked().map(keyOf)));
+  takeUnlocked(): readonly GroupKey[] {
+    return [...this.engines].flatMap(([tableId, engine]) =>
+      this.keysIn(tableId, engine.takeUnlocked().map(fromKeyName)),
+    );
   }
 
   newState(tableId: number): SlotState {
     const options = { isByRange: isByRange(this.get(tableId)) };
-    return new SlotState(this.rowsOf(tableId), () => 1, 1, { keys: 1 }, options);
+    return new SlotState(this.getEngine(tableId), () => 1, 1, { keys: 1 }, options);
   }
 
-  private rowsOf(tableId: number): RemoteRowsEngine {
-    const known = this.rows.get(tableId);
-    if (known !== undefined) return known;
+  private getEngine(tableId: number): RemoteRowsEngine {
+    const existing = this.engines.get(tableId);
+    if (existing !== undefined) return existing;
     const table = this.get(tableId);
-    const rows = new RemoteRowsEngine(this.unit, {
-      ...this.host,
-      groupOf: (name) => groupOf(table, positionOfRow(keyInState(0, name), isByRange(table))!),
-      sees: (bytes) => {
-        this.seenBytes += bytes;
-        if (this.seenBytes > SEEN_BYTES_MAX) throw new TooMuchSeen();
+    const engine = new RemoteRowsEngine(this.txnId, {
+      ...this.deps,
+      groupOf: (name) => groupIdAt(table, positionOfRow(keyInState(0, name), isByRange(table))!),
+      onBytesFetched: (bytes) => {
+        this.fetchedBytes += bytes;
+        if (this.fetchedBytes > FETCHED_BYTES_MAX) throw new ReadLimitExceeded();
       },
     });
-    this.rows.set(tableId, rows);
-    return rows;
+    this.engines.set(tableId, engine);
+    return engine;
   }
 }
 
 /** The transactions of one run, by table. */
-export class UnitTxns {
-  private readonly txns = new Map<number, UnitTxn>();
+export class TableTxns {
+  private readonly txns = new Map<number, TableTxn>();
 
   constructor(
-    private readonly tables: UnitTables,
-    private readonly host: Pick<UnitTxnHost, 'nowMs' | 'isFollowed' | 'internal'> & {
+    private readonly tables: DistTxnTables,
+    private readonly deps: Pick<TableTxnDeps, 'nowMs' | 'keyspaceEventsEnabled' | 'readInternal'> & {
       isCounted(tableId: number): boolean;
-      stateOf(tableId: number): SlotState;
+      getState(tableId: number): SlotState;
       /** The home's table: the only one whose scripts and functions the unit can read. */
-      readonly homeTableId: number | undefined;
+      readonly coordinatorTableId: number | undefined;
     },
   ) {}
 
-  of(tableId: number): UnitTxn {
-    const known = this.txns.get(tableId);
-    if (known !== undefined) return known;
+  forTable(tableId: number): TableTxn {
+    const existing = this.txns.get(tableId);
+    if (existing !== undefined) return existing;
     const table = this.tables.get(tableId);
-    const txn = new UnitTxn({
-      ...this.host,
-      internal: (name) => (tableId === this.host.homeTableId ? this.host.internal(name) : undefined),
+    const txn = new TableTxn({
+      ...this.deps,
+      readInternal: (name) =>
+        tableId === this.deps.coordinatorTableId ? this.deps.readInternal(name) : undefined,
       tableId,
-      isCounted: () => this.host.isCounted(tableId),
-      state: this.host.stateOf(tableId),
-      groupOf: (position) => groupOf(table, position),
-      groupOfKey: (key) => groupOfKey(table, key),
-      txnOf: (other) => this.of(other),
+      isCounted: () => this.deps.isCounted(tableId),
+      state: this.deps.getState(tableId),
+      groupOf: (position) => groupIdAt(table, position),
+      groupOfKey: (key) => groupIdOfKey(table, key),
+      txnForTable: (other) => this.forTable(other),
     });
     this.txns.set(tableId, txn);
     return txn;
@@ -119,29 +122,29 @@ export class UnitTxns {
 
   /** Returns a function that rolls all tables back to this point: one command may change two. */
   savepoint(): () => void {
-    const ways = new Map([...this.txns.values()].map((txn) => [txn, txn.savepoint()]));
+    const rollbacks = new Map([...this.txns.values()].map((txn) => [txn, txn.savepoint()]));
     return () => {
       for (const txn of this.txns.values()) {
-        const back = ways.get(txn);
-        if (back === undefined) txn.begin();
-        else back();
+        const rollback = rollbacks.get(txn);
+        if (rollback === undefined) txn.reset();
+        else rollback();
       }
     };
   }
 
-  get changedKeys(): readonly KeyOfGroup[] {
+  get changedKeys(): readonly GroupKey[] {
     return [...this.txns].flatMap(([tableId, txn]) =>
-      this.tables.keysIn(tableId, [...txn.changes().records.keys()].map(keyOf)),
+      this.tables.keysIn(tableId, [...txn.toWriteSet().records.keys()].map(fromKeyName)),
     );
   }
 
   /** The encoded changes of each group, for its slot to apply. */
-  effects(): ReadonlyMap<number, Buffer> {
-    const effects = new Map<number, Buffer>();
+  writeSets(): ReadonlyMap<number, Buffer> {
+    const writeSets = new Map<number, Buffer>();
     for (const [tableId, txn] of this.txns)
-      for (const [groupId, own] of byGroup(txn.changes(), this.tables.get(tableId)))
-        effects.set(groupId, encodeEffects(own));
-    return effects;
+      for (const [groupId, groupChanges] of splitChangesByGroup(txn.toWriteSet(), this.tables.get(tableId)))
+        writeSets.set(groupId, encodeWriteSet(groupChanges));
+    return writeSets;
   }
 
   get notices(): readonly { readonly table: TableInfo; readonly notices: readonly Notice[] }[] {
@@ -149,24 +152,29 @@ export class UnitTxns {
   }
 }
 
-interface OpenChanges {
+interface MutableChanges {
   readonly records: Map<string, KeyRecord | undefined>;
-  readonly lives: GenerationChanges[];
+  readonly generations: GenerationChanges[];
 }
 
 /** Splits changes by group. A generation's pages go to the group of their key. */
-function byGroup({ records, lives }: Changes, table: TableInfo): ReadonlyMap<number, Changes> {
-  const groups = new Map<number, OpenChanges>();
+function splitChangesByGroup(
+  { records, generations }: WriteSet,
+  table: TableInfo,
+): ReadonlyMap<number, WriteSet> {
+  const groups = new Map<number, MutableChanges>();
   for (const [name, record] of records) {
-    const groupId = groupOfKey(table, keyOf(name));
-    const own = groups.get(groupId) ?? { records: new Map(), lives: [] };
-    groups.set(groupId, own);
-    own.records.set(name, record);
+    const groupId = groupIdOfKey(table, fromKeyName(name));
+    const groupChanges = groups.get(groupId) ?? { records: new Map(), generations: [] };
+    groups.set(groupId, groupChanges);
+    groupChanges.records.set(name, record);
   }
-  for (const one of lives) {
-    const own = groups.get(groupOf(table, one.generation.home));
-    invariant(own !== undefined, 'a unit changed pages of a key that lies elsewhere', { ...one.generation });
-    own.lives.push(one);
+  for (const change of generations) {
+    const groupChanges = groups.get(groupIdAt(table, change.generation.home));
+    invariant(groupChanges !== undefined, 'a unit changed pages of a key that lies elsewhere', {
+      ...change.generation,
+    });
+    groupChanges.generations.push(change);
   }
   return groups;
 }

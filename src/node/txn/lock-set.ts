@@ -7,125 +7,131 @@
  */
 
 import type { Reply } from '../../resp/reply.js';
-import { keysOfStep, type LockStep, releaseStep } from '../../slot/model/internal-commands.js';
-import { keyOf } from '../../slot/model/key-encoding.js';
-import type { Lock, LockMode } from '../../slot/model/lock-table.js';
-import { type Group, stepGroup } from '../../slot/model/request-body.js';
-import { joined } from '../../slot/txn/key-locks.js';
+import {
+  keysOfInternalCommand,
+  type LockCommand,
+  releaseLocksCommand,
+} from '../../slot/model/internal-commands.js';
+import { fromKeyName } from '../../slot/model/key-encoding.js';
+import type { KeyLockSet, LockMode } from '../../slot/model/lock-table.js';
+import { internalBatch, type RequestBody } from '../../slot/model/request-body.js';
+import { mergeLocks } from '../../slot/txn/key-locks.js';
 import { invariant } from '../../util/assert.js';
 import type { LocksByGroup, Watched } from '../routing/dist-txn.js';
 import type { RouteOutcome } from '../routing/route.js';
 
 export type Failure = Exclude<RouteOutcome, { kind: 'done' }>;
 
-export interface LockSetHost {
+export interface LockSetDeps {
   readonly watched: readonly Watched[];
   /** Writes to a group. Writes to the same group keep their order. */
-  write(groupId: number, group: Group): Promise<RouteOutcome>;
+  write(groupId: number, body: RequestBody): Promise<RouteOutcome>;
   /** Receives the record of a key that is now locked; undefined if the key doesn't exist. */
-  found(groupId: number, row: Buffer, value: Buffer | undefined): void;
+  onRecord(groupId: number, row: Buffer, value: Buffer | undefined): void;
 }
 
 export class LockSet {
-  private readonly held = new Map<number, Lock>();
+  private readonly held = new Map<number, KeyLockSet>();
   /** Groups that may have a lock of this unit. */
-  private readonly locked = new Set<number>();
+  private readonly lockedGroups = new Set<number>();
 
   constructor(
-    private readonly unit: string,
-    private readonly host: LockSetHost,
+    private readonly txnId: string,
+    private readonly deps: LockSetDeps,
   ) {}
 
   get groups(): readonly number[] {
-    return [...this.locked];
+    return [...this.lockedGroups];
   }
 
-  modeOf(groupId: number, name: string): LockMode | undefined {
+  lockMode(groupId: number, name: string): LockMode | undefined {
     return this.held.get(groupId)?.get(name);
   }
 
   /** Takes all wanted locks, waiting where necessary. The unit must hold none yet. */
-  async takeAll(wanted: LocksByGroup): Promise<Failure | undefined> {
-    invariant(this.locked.size === 0, 'a unit that has locks begins to lock', {
-      unit: this.unit,
+  async acquireAll(wanted: LocksByGroup): Promise<Failure | undefined> {
+    invariant(this.lockedGroups.size === 0, 'a unit that has locks begins to lock', {
+      unit: this.txnId,
       groups: this.groups,
     });
-    const groups = [...wanted].sort(([one], [other]) => one - other);
+    const groups = [...wanted].sort(([id], [otherId]) => id - otherId);
     for (let first = 0; first < groups.length; ) {
-      const rest = groups.slice(first);
-      const failures = await this.takeAtOnce(rest);
-      const refused = failures.findIndex((failure) => failure !== undefined);
-      if (refused < 0) return undefined;
-      const hopeless = failures.find((failure) => failure !== undefined && !isBusy(failure));
-      if (hopeless !== undefined) return hopeless;
-      for (const [groupId] of rest.slice(refused)) this.letGo(groupId);
-      const [groupId, lock] = rest[refused]!;
+      const remaining = groups.slice(first);
+      const failures = await this.tryAcquireInParallel(remaining);
+      const firstRejected = failures.findIndex((failure) => failure !== undefined);
+      if (firstRejected < 0) return undefined;
+      const fatalFailure = failures.find((failure) => failure !== undefined && !isBusy(failure));
+      if (fatalFailure !== undefined) return fatalFailure;
+      for (const [groupId] of remaining.slice(firstRejected)) this.release(groupId);
+      const [groupId, lock] = remaining[firstRejected]!;
       const held = this.groups;
       invariant(
-        held.every((one) => one < groupId),
+        held.every((id) => id < groupId),
         'a unit would wait while it has a lock in a later group',
-        { unit: this.unit, groupId, held },
+        { unit: this.txnId, groupId, held },
       );
       const failure = await this.lock(groupId, lock, true);
       if (failure !== undefined) return failure;
-      first += refused + 1;
+      first += firstRejected + 1;
     }
     return undefined;
   }
 
   /** Takes further locks without waiting, which could deadlock. False: that failed, all locks were released, and the unit must start over. */
-  async takeMore(wanted: LocksByGroup): Promise<boolean> {
-    const more = [...wanted].filter(([groupId, lock]) => lock.size > 0 || !this.locked.has(groupId));
-    const failures = await this.takeAtOnce(more);
+  async tryAcquireMore(wanted: LocksByGroup): Promise<boolean> {
+    const more = [...wanted].filter(([groupId, lock]) => lock.size > 0 || !this.lockedGroups.has(groupId));
+    const failures = await this.tryAcquireInParallel(more);
     if (failures.every((failure) => failure === undefined)) return true;
-    this.letAllGo();
+    this.releaseAll();
     return false;
   }
 
   /** Releases all locks, also those of unknown outcome. If a release is lost, the slot's leader clears the lock later (orphan-locks.ts). */
-  letAllGo(): void {
-    for (const groupId of this.locked) this.letGo(groupId);
+  releaseAll(): void {
+    for (const groupId of this.lockedGroups) this.release(groupId);
   }
 
-  private takeAtOnce(groups: readonly (readonly [number, Lock])[]): Promise<(Failure | undefined)[]> {
+  private tryAcquireInParallel(
+    groups: readonly (readonly [number, KeyLockSet])[],
+  ): Promise<(Failure | undefined)[]> {
     return Promise.all(groups.map(([groupId, lock]) => this.lock(groupId, lock, false)));
   }
 
-  private async lock(groupId: number, lock: Lock, waits: boolean): Promise<Failure | undefined> {
-    const watched = this.host.watched.filter((one) => one.groupId === groupId);
+  private async lock(groupId: number, lock: KeyLockSet, waits: boolean): Promise<Failure | undefined> {
+    const watched = this.deps.watched.filter((item) => item.groupId === groupId);
     const keysIn = (mode: LockMode): readonly Buffer[] =>
-      [...lock].flatMap(([name, its]) => (its === mode ? [keyOf(name)] : []));
-    const step: LockStep = {
-      ...{ kind: 'lock', unit: this.unit, waits },
+      [...lock].flatMap(([name, keyMode]) => (keyMode === mode ? [fromKeyName(name)] : []));
+    const command: LockCommand = {
+      ...{ kind: 'lock', txnId: this.txnId, waits },
       ...{ exclusive: keysIn('exclusive'), shared: keysIn('shared') },
     };
-    const group: Group = { ...stepGroup(step), ...(watched.length > 0 && { watched }) };
-    const hadSome = this.locked.has(groupId);
-    this.locked.add(groupId);
-    const outcome = await this.host.write(groupId, group);
-    if (outcome.kind === 'refused' && !hadSome) this.locked.delete(groupId);
+    const body: RequestBody = { ...internalBatch(command), ...(watched.length > 0 && { watched }) };
+    const hadLocks = this.lockedGroups.has(groupId);
+    this.lockedGroups.add(groupId);
+    const outcome = await this.deps.write(groupId, body);
+    if (outcome.kind === 'refused' && !hadLocks) this.lockedGroups.delete(groupId);
     if (outcome.kind !== 'done') return outcome;
-    const rows = itemsOf(outcome.replies[0]!);
-    keysOfStep(step).forEach((key, i) => {
+    const rows = arrayItems(outcome.replies[0]!);
+    keysOfInternalCommand(command).forEach((key, i) => {
       const row = rows[i];
-      this.host.found(groupId, key, row?.kind === 'bulk' ? row.bytes : undefined);
+      this.deps.onRecord(groupId, key, row?.kind === 'bulk' ? row.bytes : undefined);
     });
-    this.held.set(groupId, joined(this.held.get(groupId), lock));
+    this.held.set(groupId, mergeLocks(this.held.get(groupId), lock));
     return undefined;
   }
 
-  private letGo(groupId: number): void {
+  private release(groupId: number): void {
     this.held.delete(groupId);
-    if (!this.locked.has(groupId)) return;
-    this.locked.delete(groupId);
-    void this.host.write(groupId, stepGroup(releaseStep(this.unit)));
+    if (!this.lockedGroups.has(groupId)) return;
+    this.lockedGroups.delete(groupId);
+    void this.deps.write(groupId, internalBatch(releaseLocksCommand(this.txnId)));
   }
 }
 
 function isBusy(failure: Failure): boolean {
-  return failure.kind === 'refused' && failure.why === 'busy';
+  return failure.kind === 'refused' && failure.reason === 'busy';
 }
 
-function itemsOf(reply: Reply): readonly Reply[] {
+function arrayItems(reply: Reply): readonly Reply[] {
   return reply.kind === 'array' ? reply.items : [];
 }

@@ -6,34 +6,34 @@
  */
 
 import type { Reply } from '../../resp/reply.js';
-import { keyWithoutState, nameOf, parseRecordKey } from '../../slot/model/key-encoding.js';
+import { keyWithoutState, parseRecordKey, toKeyName } from '../../slot/model/key-encoding.js';
 import { generationOfPageKey } from '../../slot/model/page-keys.js';
 import { generationOf } from '../../slot/state/pool/cached-record.js';
 import { decodeRecord } from '../../slot/state/record-codec.js';
 import { isPageRow } from '../../slot/state/write-set.js';
 import type { Engine, EngineIterator } from '../../storage/engine/engine.js';
-import { grouped } from '../../util/group-by.js';
-import { sliced } from './chunk.js';
+import { groupBy } from '../../util/group-by.js';
+import { chunk } from './chunk.js';
 
-export interface RemoteRowsHost {
+export interface RemoteRowsDeps {
   /** `name`: the row's engine key without the state id. */
   groupOf(name: Buffer): number;
   isLocked(groupId: number, name: string): boolean;
   /** Counts fetched bytes; throws when the unit exceeds its limit. */
-  sees(bytes: number): void;
+  onBytesFetched(bytes: number): void;
   /** Reads rows from the group's leader. `unit` holds the locks on their keys; undefined: the rows are records of unlocked keys. */
-  readRows(groupId: number, unit: string | undefined, rows: readonly Buffer[]): Promise<Reply>;
+  readRows(groupId: number, txnId: string | undefined, rows: readonly Buffer[]): Promise<Reply>;
 }
 
 /** Keys must be locked before the run can go on. */
-export class LockFirst extends Error {}
+export class LocksRequired extends Error {}
 /** A slot's leader did not return the rows. */
-export class RowsUnknown extends Error {}
+export class RowsUnavailable extends Error {}
 
 /** Rows in one request. The slot can serve other clients between two requests. */
-const ASKED_AT_ONCE = 256;
+const ROWS_PER_REQUEST_MAX = 256;
 
-interface Missing {
+interface MissingRow {
   readonly groupId: number;
   readonly name: Buffer;
 }
@@ -41,22 +41,22 @@ interface Missing {
 export class RemoteRowsEngine implements Engine {
   private readonly unlocked = new Set<string>();
   /** Generations of the unlocked keys, by which their pages are recognized. */
-  private readonly unlockedLives = new Set<string>();
-  private readonly kept = new Map<string, Buffer | undefined>();
+  private readonly unlockedGenerations = new Set<string>();
+  private readonly cache = new Map<string, Buffer | undefined>();
 
   constructor(
-    private readonly unit: string | undefined,
-    private readonly host: RemoteRowsHost,
+    private readonly txnId: string | undefined,
+    private readonly deps: RemoteRowsDeps,
   ) {}
 
   /** Caches a row that came with the reply to a lock. */
-  offer(name: Buffer, row: Buffer | undefined): void {
-    this.kept.set(nameOf(name), row);
+  cacheRow(name: Buffer, row: Buffer | undefined): void {
+    this.cache.set(toKeyName(name), row);
   }
 
   /** Drops all cached rows, after the unit has released its locks. */
-  forget(): void {
-    this.kept.clear();
+  clearCache(): void {
+    this.cache.clear();
     this.takeUnlocked();
   }
 
@@ -64,27 +64,27 @@ export class RemoteRowsEngine implements Engine {
   takeUnlocked(): readonly string[] {
     const names = [...this.unlocked];
     this.unlocked.clear();
-    this.unlockedLives.clear();
+    this.unlockedGenerations.clear();
     return names;
   }
 
   async getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]> {
     const names = keys.map(keyWithoutState);
-    const locked: Missing[] = [];
-    const unlocked: Missing[] = [];
+    const locked: MissingRow[] = [];
+    const unlocked: MissingRow[] = [];
     keys.forEach((key, i) => {
       const name = names[i]!;
-      if (this.kept.has(nameOf(name))) return;
-      const groupId = this.host.groupOf(name);
+      if (this.cache.has(toKeyName(name))) return;
+      const groupId = this.deps.groupOf(name);
       (this.isLocked(groupId, key, name) ? locked : unlocked).push({ groupId, name });
     });
     const unlockedRows = new Map<string, Buffer | undefined>();
     await Promise.all([
-      ...this.fetchAll(locked, this.unit, this.kept),
+      ...this.fetchAll(locked, this.txnId, this.cache),
       ...this.fetchAll(unlocked, undefined, unlockedRows),
     ]);
-    for (const record of unlockedRows.values()) if (record !== undefined) this.sawUnlocked(record);
-    return names.map((name) => this.kept.get(nameOf(name)) ?? unlockedRows.get(nameOf(name)));
+    for (const record of unlockedRows.values()) if (record !== undefined) this.noteUnlockedRecord(record);
+    return names.map((name) => this.cache.get(toKeyName(name)) ?? unlockedRows.get(toKeyName(name)));
   }
 
   async get(key: Buffer): Promise<Buffer | undefined> {
@@ -104,47 +104,47 @@ export class RemoteRowsEngine implements Engine {
   /** A page is fetched after its key's record, so it belongs to a locked key unless an unlocked record has named its generation. */
   private isLocked(groupId: number, key: Buffer, name: Buffer): boolean {
     if (isPageRow(name)) {
-      if (this.unlockedLives.has(generationOfPageKey(key).name)) throw new LockFirst();
+      if (this.unlockedGenerations.has(generationOfPageKey(key).name)) throw new LocksRequired();
       return true;
     }
-    const keyName = nameOf(parseRecordKey(key).key);
-    if (this.host.isLocked(groupId, keyName)) return true;
+    const keyName = toKeyName(parseRecordKey(key).key);
+    if (this.deps.isLocked(groupId, keyName)) return true;
     this.unlocked.add(keyName);
     return false;
   }
 
   /** Sends one read to each slot, or several if many of its rows are missing. */
   private fetchAll(
-    missing: readonly Missing[],
-    unit: string | undefined,
+    missing: readonly MissingRow[],
+    txnId: string | undefined,
     into: Map<string, Buffer | undefined>,
   ): readonly Promise<void>[] {
-    return [...grouped(missing, ({ groupId }) => groupId)].flatMap(([groupId, rows]) => {
+    return [...groupBy(missing, ({ groupId }) => groupId)].flatMap(([groupId, rows]) => {
       const names = rows.map(({ name }) => name);
-      return sliced(names, ASKED_AT_ONCE).map((slice) => this.fetch(groupId, unit, slice, into));
+      return chunk(names, ROWS_PER_REQUEST_MAX).map((slice) => this.fetch(groupId, txnId, slice, into));
     });
   }
 
   private async fetch(
     groupId: number,
-    unit: string | undefined,
+    txnId: string | undefined,
     names: readonly Buffer[],
     into: Map<string, Buffer | undefined>,
   ): Promise<void> {
-    const reply = await this.host.readRows(groupId, unit, names);
-    if (reply.kind !== 'array') throw new RowsUnknown();
-    let seenBytes = 0;
+    const reply = await this.deps.readRows(groupId, txnId, names);
+    if (reply.kind !== 'array') throw new RowsUnavailable();
+    let fetchedBytes = 0;
     names.forEach((name, i) => {
       const row = reply.items[i];
       const bytes = row?.kind === 'bulk' ? row.bytes : undefined;
-      seenBytes += bytes?.length ?? 0;
-      into.set(nameOf(name), bytes);
+      fetchedBytes += bytes?.length ?? 0;
+      into.set(toKeyName(name), bytes);
     });
-    this.host.sees(seenBytes);
+    this.deps.onBytesFetched(fetchedBytes);
   }
 
-  private sawUnlocked(record: Buffer): void {
+  private noteUnlockedRecord(record: Buffer): void {
     const generation = generationOf(decodeRecord(record));
-    if (generation !== undefined) this.unlockedLives.add(generation.name);
+    if (generation !== undefined) this.unlockedGenerations.add(generation.name);
   }
 }

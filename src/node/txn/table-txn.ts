@@ -7,32 +7,32 @@
 import { CommandError } from '../../commands/core/command-spec.js';
 import type { Position } from '../../slot/model/position.js';
 import {
-  type CopyInto,
+  type CopyIntoOptions,
   type KeyRecord,
   PageFault,
   type PageNeed,
   type ScanPage,
   type ScanPosition,
-  type Walk,
+  type ScanRange,
 } from '../../slot/model/txn.js';
 import { generationOf } from '../../slot/state/pool/cached-record.js';
-import { RangeCache } from '../../slot/state/scan/scan-index-loader.js';
+import { LoadProgress } from '../../slot/state/scan/scan-index-loader.js';
 import type { SlotState } from '../../slot/state/slot-state.js';
-import { ownRecord } from '../../slot/state/values/copy-key.js';
-import type { PageHandle } from '../../slot/state/values/paged-collections.js';
+import { copyRecord } from '../../slot/state/values/copy-key.js';
+import type { PageWriter } from '../../slot/state/values/paged-collections.js';
 import { WriteTxn } from '../../slot/state/write-txn.js';
 
 /** The log index of generations that a unit creates: they belong to no entry yet (slot/state/write-set.ts). */
 const NO_ENTRY = 0;
 /** The error of a command that can't run on parts of several slots, because it needs all of the table. */
-export const WHOLE_TABLE =
+export const NEEDS_WHOLE_TABLE =
   'ERR the command looks at the whole database, and keys of several slots are in use';
 
 /** A walk that returns no keys, only the number of all keys. */
-export const COUNT: Walk = { from: 0, count: 0 };
-const CLEARED_AT_ONCE = 1000;
+export const COUNT_SCAN: ScanRange = { from: 0, count: 0 };
+const CLEAR_BATCH_KEYS = 1000;
 
-export interface UnitTxnHost {
+export interface TableTxnDeps {
   readonly tableId: number;
   readonly state: SlotState;
   readonly nowMs: number;
@@ -41,11 +41,11 @@ export interface UnitTxnHost {
   groupOf(position: Position): number;
   groupOfKey(key: Buffer): number;
   /** Whether keyspace events must be recorded. */
-  readonly isFollowed: boolean;
+  readonly keyspaceEventsEnabled: boolean;
   /** Reads an internal record of the home slot, such as a script. */
-  internal(name: string): Buffer | undefined;
+  readInternal(name: string): Buffer | undefined;
   /** The transaction of the same run in another table. */
-  txnOf(tableId: number): UnitTxn;
+  txnForTable(tableId: number): TableTxn;
 }
 
 /** A page fault that names the table in which data is missing. */
@@ -58,61 +58,61 @@ export class TableFault extends PageFault {
   }
 }
 
-export class UnitTxn extends WriteTxn {
-  constructor(private readonly host: UnitTxnHost) {
+export class TableTxn extends WriteTxn {
+  constructor(private readonly deps: TableTxnDeps) {
     super(
-      host.state,
-      host.nowMs,
-      new RangeCache(Number.POSITIVE_INFINITY),
-      { index: NO_ENTRY, made: 0 },
-      host.isFollowed,
+      deps.state,
+      deps.nowMs,
+      new LoadProgress(Number.POSITIVE_INFINITY),
+      { index: NO_ENTRY, allocated: 0 },
+      deps.keyspaceEventsEnabled,
     );
-    this.begin();
+    this.reset();
   }
 
   override put(key: Buffer, record: KeyRecord): void {
     const generation = generationOf(record);
-    const isElsewhere =
-      generation !== undefined && this.host.groupOf(generation.home) !== this.host.groupOfKey(key);
-    super.put(key, isElsewhere ? ownRecord(this, record, key) : record);
+    const isInOtherSlot =
+      generation !== undefined && this.deps.groupOf(generation.home) !== this.deps.groupOfKey(key);
+    super.put(key, isInOtherSlot ? copyRecord(this, record, key) : record);
   }
 
   /** Calls `run`, which uses this transaction. A page fault in it becomes a TableFault, which names this table. */
-  within<Result>(run: () => Result): Result {
+  withTableFaults<Result>(run: () => Result): Result {
     try {
       return run();
-    } catch (thrown) {
-      if (!(thrown instanceof PageFault) || thrown instanceof TableFault) throw thrown;
-      throw new TableFault(this.host.tableId, thrown.needs);
+    } catch (error) {
+      if (!(error instanceof PageFault) || error instanceof TableFault) throw error;
+      throw new TableFault(this.deps.tableId, error.needs);
     }
   }
 
-  copyInto(tableId: number, from: Buffer, to: Buffer, how: CopyInto): boolean {
-    const there = this.host.txnOf(tableId);
+  copyInto(tableId: number, from: Buffer, to: Buffer, options: CopyIntoOptions): boolean {
+    const destination = this.deps.txnForTable(tableId);
     const record = this.get(from);
     if (record === undefined) return false;
-    const isTaken = there.within(() => there.get(to)) !== undefined;
-    if (isTaken && !how.mayReplace) return false;
-    there.put(to, ownRecord(pagesInto(this, there), record, to));
-    there.publish({ key: to, eventClass: 'n', event: 'new' });
-    there.publish({ key: to, eventClass: 'g', event: how.event });
+    const destinationExists = destination.withTableFaults(() => destination.get(to)) !== undefined;
+    if (destinationExists && !options.mayReplace) return false;
+    destination.put(to, copyRecord(crossTablePageHandle(this, destination), record, to));
+    destination.publish({ key: to, eventClass: 'n', event: 'new' });
+    destination.publish({ key: to, eventClass: 'g', event: options.event });
     return true;
   }
 
   override internal(name: string): Buffer | undefined {
-    return this.host.internal(name);
+    return this.deps.readInternal(name);
   }
 
   /** Does nothing: a script may name any key, as the unit locks each one that its run turns out to need. */
-  override claim(): void {}
+  override claimKeys(): void {}
 
   override putInternal(): never {
-    throw new CommandError(WHOLE_TABLE);
+    throw new CommandError(NEEDS_WHOLE_TABLE);
   }
 
   /** The table's number of keys. Faults until the slots' counts are loaded. */
   override size(): number {
-    if (!this.host.isCounted()) throw new PageFault([{ kind: 'range', walk: COUNT }]);
+    if (!this.deps.isCounted()) throw new PageFault([{ kind: 'range', scanRange: COUNT_SCAN }]);
     return super.size();
   }
 
@@ -120,7 +120,7 @@ export class UnitTxn extends WriteTxn {
   override clear(): void {
     const start = this.isByRange ? '' : 0;
     for (let from: ScanPosition | undefined = start; from !== undefined; ) {
-      const page: ScanPage = this.scan({ from, count: CLEARED_AT_ONCE });
+      const page: ScanPage = this.scan({ from, count: CLEAR_BATCH_KEYS });
       const keys = page.keys.map(({ key }) => key);
       this.prefetch(keys);
       for (const key of keys) this.delete(key);
@@ -130,11 +130,11 @@ export class UnitTxn extends WriteTxn {
 }
 
 /** Reads one table's pages and writes the other's. */
-function pagesInto(from: PageHandle, to: PageHandle): PageHandle {
+function crossTablePageHandle(from: PageWriter, to: PageWriter): PageWriter {
   return {
     limits: to.limits,
     readPage: (at) => from.readPage(at),
-    holdsAll: (generation) => from.holdsAll(generation),
+    isFullyCached: (generation) => from.isFullyCached(generation),
     prefetchPages: (generation, pages) => from.prefetchPages(generation, pages),
     willRead: (entries) => from.willRead(entries),
     writePage: (at, content, newFrom) => to.writePage(at, content, newFrom),

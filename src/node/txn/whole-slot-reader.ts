@@ -7,71 +7,71 @@
 import type { TableInfo } from '../../cluster/topology.js';
 import type { Reply } from '../../resp/reply.js';
 import { HASH_SLOTS } from '../../slot/model/hash-slot.js';
-import type { Step } from '../../slot/model/internal-commands.js';
-import { nameOf, placeOf, positionOf } from '../../slot/model/key-encoding.js';
+import type { InternalCommand } from '../../slot/model/internal-commands.js';
+import { hashPosition, keyHashesOf, toKeyName } from '../../slot/model/key-encoding.js';
 import { intervalOf, isByRange, slotAfter, slotOf } from '../../slot/model/table-layout.js';
-import type { ScanPosition, Walk } from '../../slot/model/txn.js';
-import type { Found } from '../../slot/state/scan/scan-index-block.js';
+import type { ScanPosition, ScanRange } from '../../slot/model/txn.js';
+import type { ScanEntry } from '../../slot/state/scan/scan-index-block.js';
 import type { SlotState } from '../../slot/state/slot-state.js';
 
 /** A slot has changed, or another unit is about to change it. */
 export class SlotsChanged extends Error {}
 
 /** Key names asked for in one request, unless the walk wants more. */
-const NAMES_AT_ONCE = 10_000;
+const NAMES_PER_REQUEST = 10_000;
 /** The longest that a slot delays other writes. */
-const HOLD_MS = 100;
+const WRITE_HOLD_MS = 100;
 const POSITIONS_PER_HASH = 4294967296;
 
-export class WholeSlots {
+export class WholeSlotReader {
   /** The version mark from the first read of each group. */
-  private readonly marks = new Map<number, string>();
-  private readonly counted = new Set<number>();
+  private readonly readVersions = new Map<number, string>();
+  private readonly countedTables = new Set<number>();
 
   constructor(
-    private readonly unit: string | undefined,
+    private readonly txnId: string | undefined,
     /** Sends a step to the group's leader, and resolves to its reply. */
-    private readonly read: (groupId: number, step: Step) => Promise<Reply>,
+    private readonly read: (groupId: number, command: InternalCommand) => Promise<Reply>,
     /** Whether slots are asked to delay other writes, because earlier runs did not succeed without that. */
-    private readonly isHolding: boolean,
+    private readonly holdsWrites: boolean,
   ) {}
 
   isCounted(tableId: number): boolean {
-    return this.counted.has(tableId);
+    return this.countedTables.has(tableId);
   }
 
   /** Loads the count or the names that a walk needs. False for a backward walk, which is not supported. */
-  async load(state: SlotState, table: TableInfo, walk: Walk): Promise<boolean> {
-    if (walk.isBackwards) return false;
-    if (walk.count === 0) await this.count(state, table);
-    else await this.loadNames(state, table, walk);
+  async load(state: SlotState, table: TableInfo, scan: ScanRange): Promise<boolean> {
+    if (scan.isBackwards) return false;
+    if (scan.count === 0) await this.loadKeyCount(state, table);
+    else await this.loadNames(state, table, scan);
     return true;
   }
 
   /** Whether all slots read so far are unchanged. Call it only after the unit has locked or read everything else. */
-  async areQuiet(): Promise<boolean> {
-    const { unit } = this;
-    const asked = [...this.marks].map(([groupId, mark]) =>
-      this.read(groupId, { kind: 'compareSlot', unit, mark }),
+  async validate(): Promise<boolean> {
+    const { txnId } = this;
+    const validations = [...this.readVersions].map(([groupId, readVersion]) =>
+      this.read(groupId, { kind: 'compareSlot', txnId, readVersion }),
     );
-    return (await Promise.all(asked)).every(({ kind }) => kind === 'simple');
+    return (await Promise.all(validations)).every(({ kind }) => kind === 'simple');
   }
 
-  private async count(state: SlotState, table: TableInfo): Promise<void> {
-    const answers = await Promise.all(table.groups.map(({ groupId }) => this.listKeys(groupId, 0, 0)));
-    state.keys = answers.reduce((sum, { size }) => sum + size, 0);
-    this.counted.add(table.tableId);
+  private async loadKeyCount(state: SlotState, table: TableInfo): Promise<void> {
+    const results = await Promise.all(table.groups.map(({ groupId }) => this.listKeys(groupId, 0, 0)));
+    state.keys = results.reduce((sum, { size }) => sum + size, 0);
+    this.countedTables.add(table.tableId);
   }
 
-  private async loadNames(state: SlotState, table: TableInfo, walk: Walk): Promise<void> {
-    const { from } = walk;
+  private async loadNames(state: SlotState, table: TableInfo, scan: ScanRange): Promise<void> {
+    const { from } = scan;
     const byName = isByRange(table);
-    const slot = slotOf(table, typeof from === 'string' ? from : hashOf(from));
-    const count = Math.max(walk.count, NAMES_AT_ONCE);
+    const slot = slotOf(table, typeof from === 'string' ? from : hashSlotAt(from));
+    const count = Math.max(scan.count, NAMES_PER_REQUEST);
     const { next, rows } = await this.listKeys(table.groups[slot]!.groupId, from, count, byName);
     const end = slotAfter(table, slot) === undefined ? undefined : intervalOf(table, slot).to;
     const to = next ?? (typeof end === 'number' ? end * POSITIONS_PER_HASH : end);
-    state.addNames({ from, to, rows }, walk);
+    state.addScanRange({ from, to, rows }, scan);
   }
 
   private async listKeys(
@@ -82,16 +82,23 @@ export class WholeSlots {
   ): Promise<{
     readonly size: number;
     readonly next: ScanPosition | undefined;
-    readonly rows: readonly Found[];
+    readonly rows: readonly ScanEntry[];
   }> {
-    const holdWritesMs = this.isHolding ? HOLD_MS : 0;
-    const reply = await this.read(groupId, { kind: 'listKeys', unit: this.unit, from, count, holdWritesMs });
+    const holdWritesMs = this.holdsWrites ? WRITE_HOLD_MS : 0;
+    const reply = await this.read(groupId, {
+      kind: 'listKeys',
+      txnId: this.txnId,
+      from,
+      count,
+      holdWritesMs,
+    });
     if (reply.kind !== 'array') throw new SlotsChanged();
-    const [mark, size, next, ...found] = reply.items;
-    if (mark?.kind !== 'bulk' || size?.kind !== 'integer') throw new SlotsChanged();
-    if (!this.marks.has(groupId)) this.marks.set(groupId, mark.bytes.toString('latin1'));
-    const rows: Found[] = [];
-    for (let at = 0; at < found.length; at += 2) rows.push(foundOf(found[at]!, found[at + 1]!, byName));
+    const [readVersion, size, next, ...found] = reply.items;
+    if (readVersion?.kind !== 'bulk' || size?.kind !== 'integer') throw new SlotsChanged();
+    if (!this.readVersions.has(groupId)) this.readVersions.set(groupId, readVersion.bytes.toString('latin1'));
+    const rows: ScanEntry[] = [];
+    for (let at = 0; at < found.length; at += 2)
+      rows.push(decodeListedKey(found[at]!, found[at + 1]!, byName));
     const nextText = next?.kind === 'bulk' ? next.bytes.toString('latin1') : undefined;
     return {
       size: Number(size.value),
@@ -101,16 +108,16 @@ export class WholeSlots {
   }
 }
 
-function hashOf(position: number): number {
+function hashSlotAt(position: number): number {
   return Math.min(HASH_SLOTS - 1, Math.floor(position / POSITIONS_PER_HASH));
 }
 
-function foundOf(key: Reply, kind: Reply, byName: boolean): Found {
+function decodeListedKey(key: Reply, kind: Reply, byName: boolean): ScanEntry {
   if (key.kind !== 'bulk' || kind.kind !== 'bulk') throw new SlotsChanged();
   return {
-    position: byName ? nameOf(key.bytes) : positionOf(placeOf(key.bytes)),
+    position: byName ? toKeyName(key.bytes) : hashPosition(keyHashesOf(key.bytes)),
     key: key.bytes,
-    kind: kind.bytes.toString() as Found['kind'],
+    kind: kind.bytes.toString() as ScanEntry['kind'],
     // Expired keys were left out, and time stands still while a unit runs.
     expireAtMs: undefined,
   };

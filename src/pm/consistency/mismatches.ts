@@ -5,7 +5,7 @@ import type { Risk } from '../health/risks.js';
 import type { State } from '../model.js';
 
 /** One risk for each slot of which a node reports a mismatch. A mismatch without a majority takes precedence. */
-export function divergedReplicas(
+export function divergenceRisks(
   { nodes, tables }: Pick<State, 'nodes' | 'tables'>,
   view: { isAlive(nodeId: number): boolean; mismatchesOf(nodeId: number): readonly Mismatch[] },
 ): readonly Risk[] {

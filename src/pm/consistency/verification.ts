@@ -10,10 +10,10 @@ import { desiredNodeIds } from '../../cluster/group-members.js';
 import type { GroupInfo, NodeInfo, TableInfo } from '../../cluster/topology.js';
 import type { VerifyProblem, VerifyResponse } from '../../rpc/admin/verify-wire.js';
 import { type Env, every, pause } from '../../runtime/env.js';
-import { textOf } from '../../slot/model/position.js';
+import { formatInterval } from '../../slot/model/position.js';
 import { intervalOf, slotOfGroup } from '../../slot/model/table-layout.js';
 import { PmError } from '../errors.js';
-import { featureLevelOf, type State } from '../model.js';
+import { clusterFeatureLevel, type State } from '../model.js';
 import { describeMismatch, nodeNames } from './mismatches.js';
 
 export interface VerificationDeps {
@@ -26,15 +26,15 @@ export interface VerificationDeps {
   isCancelled(): boolean;
 }
 
-const SLOTS_AT_ONCE = 4;
-const REPORT_MS = 250;
+const CONCURRENT_SLOTS_MAX = 4;
+const REPORT_INTERVAL_MS = 250;
 const RETRY_MS = 200;
 /** A slot that makes no progress for this long is reported as unchecked. */
 const STALLED_MS_MAX = 30_000;
 
 type Target = Omit<PassRequest, 'pass'>;
 
-interface Located {
+interface SlotLocation {
   readonly table: TableInfo;
   readonly slot: number;
   readonly group: GroupInfo;
@@ -55,12 +55,12 @@ export class Verification {
   /** Rejects with a PmError if the table does not exist, or some node is too old. */
   async run(): Promise<void> {
     const { deps, totals } = this;
-    if (featureLevelOf(deps.state()) < CONSISTENCY_CHECK_LEVEL)
+    if (clusterFeatureLevel(deps.state()) < CONSISTENCY_CHECK_LEVEL)
       throw new PmError(
         'FAILED_PRECONDITION',
         'some nodes cannot compare replicas yet: upgrade all nodes first',
       );
-    const timer = every(deps.env, REPORT_MS, () => this.report(false));
+    const timer = every(deps.env, REPORT_INTERVAL_MS, () => this.report(false));
     try {
       for (
         let pending = this.remaining();
@@ -73,7 +73,7 @@ export class Verification {
         const work = async (): Promise<void> => {
           for (const target of targets) await this.verifySlot(target);
         };
-        await Promise.all(Array.from({ length: SLOTS_AT_ONCE }, work));
+        await Promise.all(Array.from({ length: CONCURRENT_SLOTS_MAX }, work));
       }
     } finally {
       timer.cancel();
@@ -96,16 +96,19 @@ export class Verification {
       throw new PmError('NOT_FOUND', `there is no table ${JSON.stringify(tableName)}`);
     return tables
       .flatMap((table) =>
-        table.groups.map(({ groupId }, slot) => ({ groupId, keysOf: textOf(intervalOf(table, slot)) })),
+        table.groups.map(({ groupId }, slot) => ({
+          groupId,
+          keysOf: formatInterval(intervalOf(table, slot)),
+        })),
       )
       .filter(({ groupId, keysOf }) => this.finished.get(groupId) !== keysOf);
   }
 
   /** Returns undefined once the slot has been split, merged or dropped. */
-  private locate({ groupId, keysOf }: Target): Located | undefined {
+  private locate({ groupId, keysOf }: Target): SlotLocation | undefined {
     for (const table of this.tables) {
       const slot = slotOfGroup(table, groupId);
-      if (slot !== undefined && textOf(intervalOf(table, slot)) === keysOf)
+      if (slot !== undefined && formatInterval(intervalOf(table, slot)) === keysOf)
         return { table, slot, group: table.groups[slot]! };
     }
     return undefined;
@@ -115,16 +118,20 @@ export class Verification {
     const { deps, totals } = this;
     let pass = NEW_PASS;
     let progressMs = deps.env.monotonicMs();
-    for (let at = this.locate(target); at !== undefined && !deps.isCancelled(); at = this.locate(target)) {
-      const isUnreplicated = desiredNodeIds(at.group).length === 1;
+    for (
+      let location = this.locate(target);
+      location !== undefined && !deps.isCancelled();
+      location = this.locate(target)
+    ) {
+      const isUnreplicated = desiredNodeIds(location.group).length === 1;
       if (isUnreplicated || pass.isDone || deps.env.monotonicMs() - progressMs > STALLED_MS_MAX) {
         if (isUnreplicated) totals.slotsUnreplicated++;
-        else this.noteUnchecked(at, pass);
+        else this.noteUnchecked(location, pass);
         this.finished.set(target.groupId, target.keysOf);
         totals.slotsDone++;
         return;
       }
-      const next = await this.continueAtLeader(at.group, { ...target, pass });
+      const next = await this.continueAtLeader(location.group, { ...target, pass });
       if (next === undefined) {
         await pause(deps.env, RETRY_MS);
         continue;
@@ -134,7 +141,7 @@ export class Verification {
       const { mismatch } = next;
       if (mismatch !== null && JSON.stringify(mismatch) !== JSON.stringify(pass.mismatch)) {
         const kind = mismatch.hasMajority ? 'diverged' : 'no-majority';
-        this.note(at, kind, mismatch.nodeIds, describeMismatch(deps.state().nodes, mismatch));
+        this.addProblem(location, kind, mismatch.nodeIds, describeMismatch(deps.state().nodes, mismatch));
       }
       pass = next;
       progressMs = deps.env.monotonicMs();
@@ -151,25 +158,25 @@ export class Verification {
     return undefined;
   }
 
-  private noteUnchecked(at: Located, { isDone, checkedNodeIds, mismatch }: Pass): void {
-    const desired = desiredNodeIds(at.group);
+  private noteUnchecked(location: SlotLocation, { isDone, checkedNodeIds, mismatch }: Pass): void {
+    const desired = desiredNodeIds(location.group);
     if (!isDone) {
       const text = `the check made no progress for ${STALLED_MS_MAX / 1000} s: the slot has no leader, or PM cannot reach it`;
-      return this.note(at, 'unchecked', desired, text);
+      return this.addProblem(location, 'unchecked', desired, text);
     }
     const missing = desired.filter((id) => !checkedNodeIds.includes(id) && !mismatch?.nodeIds.includes(id));
     const names = nodeNames(this.deps.state().nodes, missing);
     if (missing.length > 0)
-      this.note(
-        at,
+      this.addProblem(
+        location,
         'unchecked',
         missing,
         `the replica on ${names} was not compared: it is down, lags, or is being rebuilt`,
       );
   }
 
-  private note(
-    { table, slot }: Located,
+  private addProblem(
+    { table, slot }: SlotLocation,
     kind: VerifyProblem['kind'],
     nodeIds: readonly number[],
     text: string,

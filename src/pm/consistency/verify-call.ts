@@ -7,7 +7,7 @@ import { ConsistencyClient } from '../../rpc/services/consistency-service.js';
 import type { Env } from '../../runtime/env.js';
 import { PmError } from '../errors.js';
 import type { Manager } from '../manager.js';
-import type { Calls } from '../services/call-dispatcher.js';
+import type { CallDispatcher } from '../services/call-dispatcher.js';
 import { Verification, type VerificationDeps } from './verification.js';
 
 export interface VerifyCallDeps {
@@ -16,7 +16,7 @@ export interface VerifyCallDeps {
   readonly manager: Manager;
   /** The admin API's definition, and its access control. */
   readonly service: ServiceDefinition;
-  readonly calls: Calls;
+  readonly calls: CallDispatcher;
   otherLeader(): string | undefined;
 }
 
@@ -26,14 +26,14 @@ export function verifyHandler(
   deps: VerifyCallDeps,
 ): handleServerStreamingCall<VerifyRequest, VerifyResponse> {
   const serve = async (call: Call): Promise<void> => {
-    deps.calls.admit(call.metadata);
+    deps.calls.authenticate(call.metadata);
     const leader = deps.otherLeader();
     await (leader === undefined ? verify(deps, call) : relay(deps, call, leader));
   };
   return (call) => {
     serve(call).then(
       () => call.end(),
-      (error: unknown) => call.emit('error', deps.calls.failure('Verify', error)),
+      (error: unknown) => call.emit('error', deps.calls.toGrpcStatus('Verify', error)),
     );
   };
 }

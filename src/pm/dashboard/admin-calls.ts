@@ -11,7 +11,7 @@ import {
 } from '@grpc/grpc-js';
 
 /** The admin methods that the page may call. None is a read: the page reads through the board's views. */
-const ACTIONS: readonly string[] = [
+const ALLOWED_ACTIONS: readonly string[] = [
   'ActivateNode',
   'CancelOperation',
   'CreateTable',
@@ -47,7 +47,7 @@ export class HttpError extends Error {
 
 type Handler = (
   call: { readonly request: object; readonly metadata: Metadata },
-  callback: (error: { readonly code: number; readonly details: string } | null, answer?: object) => void,
+  callback: (error: { readonly code: number; readonly details: string } | null, response?: object) => void,
 ) => void;
 
 export class AdminCalls {
@@ -57,24 +57,25 @@ export class AdminCalls {
   ) {}
 
   /** Rejects with an HttpError. */
-  act(method: string, request: object, metadata: Metadata): Promise<object> {
-    if (!ACTIONS.includes(method)) return Promise.reject(new HttpError(404, 'there is no such action'));
+  runAction(method: string, request: object, metadata: Metadata): Promise<object> {
+    if (!ALLOWED_ACTIONS.includes(method))
+      return Promise.reject(new HttpError(404, 'there is no such action'));
     return this.call(method, request, metadata);
   }
 
   call(method: string, request: object, metadata: Metadata): Promise<object> {
-    const asSent = this.asSent(method, request);
+    const normalized = this.normalizeRequest(method, request);
     const handler = this.handlers[method] as UntypedHandleCall as unknown as Handler;
     return new Promise((resolve, reject) => {
-      handler({ request: asSent, metadata }, (error, answer) => {
-        if (error === null) resolve(answer!);
+      handler({ request: normalized, metadata }, (error, response) => {
+        if (error === null) resolve(response!);
         else reject(new HttpError(HTTP_STATUS[error.code] ?? 409, error.details));
       });
     });
   }
 
   /** Encodes and decodes the request as gRPC would: missing fields get their defaults, and the others their declared types. */
-  private asSent(method: string, request: object): object {
+  private normalizeRequest(method: string, request: object): object {
     const { requestSerialize, requestDeserialize } = this.service[method]!;
     try {
       return requestDeserialize(requestSerialize(request)) as object;

@@ -4,7 +4,7 @@
  * Memory is bounded: `MINUTES` times `COMMANDS_MAX` histograms of a kilobyte, 6 MB at most. A typical cluster uses some twenty commands.
  */
 import type { Activity, CommandActivity } from '../../cluster/activity.js';
-import { Latencies } from './latency-histogram.js';
+import { LatencyHistogram } from './latency-histogram.js';
 import { HOUR_MS } from './time-series.js';
 
 const MINUTE_MS = 60_000;
@@ -12,37 +12,37 @@ export const MINUTES = HOUR_MS / MINUTE_MS;
 const COMMANDS_MAX = 100;
 const CODES_MAX = 64;
 /** The name under which commands and error codes beyond these bounds are counted. */
-const OTHERS = 'others';
+const OVERFLOW_NAME = 'others';
 
-interface Counts {
+interface CommandStats {
   calls: number;
   failed: number;
-  readonly latencies: Latencies;
+  readonly latencies: LatencyHistogram;
 }
 
-interface Minute {
+interface MinuteBucket {
   number: number;
-  readonly commands: Map<string, Counts>;
+  readonly commands: Map<string, CommandStats>;
   readonly errors: Map<string, number>;
 }
 
-export interface CommandTotal extends Readonly<Counts> {
+export interface CommandTotal extends Readonly<CommandStats> {
   readonly name: string;
 }
 
 export class CommandHistory {
-  private readonly minutes: readonly Minute[] = Array.from({ length: MINUTES }, () => ({
+  private readonly minutes: readonly MinuteBucket[] = Array.from({ length: MINUTES }, () => ({
     number: -1,
     commands: new Map(),
     errors: new Map(),
   }));
 
   add(nowMs: number, { commands, errors }: Pick<Activity, 'commands' | 'errors'>): void {
-    const minute = this.minute(Math.floor(nowMs / MINUTE_MS));
-    for (const command of commands) count(minute, command);
+    const bucket = this.bucketFor(Math.floor(nowMs / MINUTE_MS));
+    for (const command of commands) count(bucket, command);
     for (const error of errors) {
-      const code = nameWithin(minute.errors, error.code, CODES_MAX);
-      minute.errors.set(code, (minute.errors.get(code) ?? 0) + error.count);
+      const code = nameOrOverflow(bucket.errors, error.code, CODES_MAX);
+      bucket.errors.set(code, (bucket.errors.get(code) ?? 0) + error.count);
     }
   }
 
@@ -51,54 +51,52 @@ export class CommandHistory {
     nowMs: number,
     minutes: number,
   ): { commands: readonly CommandTotal[]; errors: readonly (readonly [code: string, count: number])[] } {
-    const present = Math.floor(nowMs / MINUTE_MS);
-    const commands = new Map<string, Counts>();
+    const currentMinute = Math.floor(nowMs / MINUTE_MS);
+    const commands = new Map<string, CommandStats>();
     const errors = new Map<string, number>();
-    for (const minute of this.minutes) {
-      if (minute.number < 0 || minute.number <= present - minutes) continue;
-      for (const [name, counts] of minute.commands) join(countsOf(commands, name), counts);
-      for (const [code, number] of minute.errors) errors.set(code, (errors.get(code) ?? 0) + number);
+    for (const bucket of this.minutes) {
+      if (bucket.number < 0 || bucket.number <= currentMinute - minutes) continue;
+      for (const [name, stats] of bucket.commands) mergeStats(getOrCreateStats(commands, name), stats);
+      for (const [code, number] of bucket.errors) errors.set(code, (errors.get(code) ?? 0) + number);
     }
     return {
-      commands: [...commands]
-        .map(([name, counts]) => ({ name, ...counts }))
-        .sort((a, b) => b.calls - a.calls),
+      commands: [...commands].map(([name, stats]) => ({ name, ...stats })).sort((a, b) => b.calls - a.calls),
       errors: [...errors].sort(([, a], [, b]) => b - a),
     };
   }
 
-  private minute(number: number): Minute {
-    const minute = this.minutes[number % MINUTES]!;
-    if (minute.number === number) return minute;
-    minute.number = number;
-    minute.commands.clear();
-    minute.errors.clear();
-    return minute;
+  private bucketFor(number: number): MinuteBucket {
+    const bucket = this.minutes[number % MINUTES]!;
+    if (bucket.number === number) return bucket;
+    bucket.number = number;
+    bucket.commands.clear();
+    bucket.errors.clear();
+    return bucket;
   }
 }
 
-function count({ commands }: Minute, command: CommandActivity): void {
-  const counts = countsOf(commands, nameWithin(commands, command.name, COMMANDS_MAX));
-  counts.calls += command.calls;
-  counts.failed += command.failed;
-  counts.latencies.add(command);
+function count({ commands }: MinuteBucket, command: CommandActivity): void {
+  const stats = getOrCreateStats(commands, nameOrOverflow(commands, command.name, COMMANDS_MAX));
+  stats.calls += command.calls;
+  stats.failed += command.failed;
+  stats.latencies.add(command);
 }
 
-function join(counts: Counts, others: Counts): void {
-  counts.calls += others.calls;
-  counts.failed += others.failed;
-  counts.latencies.join(others.latencies);
+function mergeStats(stats: CommandStats, source: CommandStats): void {
+  stats.calls += source.calls;
+  stats.failed += source.failed;
+  stats.latencies.merge(source.latencies);
 }
 
-function countsOf(commands: Map<string, Counts>, name: string): Counts {
-  let counts = commands.get(name);
-  if (counts === undefined) {
-    counts = { calls: 0, failed: 0, latencies: new Latencies() };
-    commands.set(name, counts);
+function getOrCreateStats(commands: Map<string, CommandStats>, name: string): CommandStats {
+  let stats = commands.get(name);
+  if (stats === undefined) {
+    stats = { calls: 0, failed: 0, latencies: new LatencyHistogram() };
+    commands.set(name, stats);
   }
-  return counts;
+  return stats;
 }
 
-function nameWithin(names: ReadonlyMap<string, unknown>, name: string, most: number): string {
-  return names.has(name) || names.size < most ? name : OTHERS;
+function nameOrOverflow(names: ReadonlyMap<string, unknown>, name: string, limit: number): string {
+  return names.has(name) || names.size < limit ? name : OVERFLOW_NAME;
 }

@@ -7,34 +7,37 @@
 import type { AdminSlot } from '../../rpc/admin/admin-wire.js';
 
 /** A little more than the time between two reports of a node. */
-const TRAIL_MS = 2500;
+const SAMPLE_INTERVAL_MS = 2500;
 
 interface Sample {
   readonly atMs: number;
   /** Commit indexes by group. */
-  readonly commits: ReadonlyMap<number, number>;
+  readonly commitIndexes: ReadonlyMap<number, number>;
 }
 
-const NOTHING: Sample = { atMs: 0, commits: new Map() };
+const EMPTY_SAMPLE: Sample = { atMs: 0, commitIndexes: new Map() };
 
-export class CommitTrail {
+export class CommitIndexHistory {
   private table = '';
-  private older = NOTHING;
-  private newer = NOTHING;
+  private older = EMPTY_SAMPLE;
+  private newer = EMPTY_SAMPLE;
 
-  note(table: string, atMs: number, slots: readonly Pick<AdminSlot, 'groupId' | 'commitIndex'>[]): void {
+  record(table: string, atMs: number, slots: readonly Pick<AdminSlot, 'groupId' | 'commitIndex'>[]): void {
     if (table !== this.table) {
       this.table = table;
-      this.older = NOTHING;
-      this.newer = NOTHING;
+      this.older = EMPTY_SAMPLE;
+      this.newer = EMPTY_SAMPLE;
     }
-    if (this.newer !== NOTHING && atMs - this.newer.atMs < TRAIL_MS) return;
+    if (this.newer !== EMPTY_SAMPLE && atMs - this.newer.atMs < SAMPLE_INTERVAL_MS) return;
     this.older = this.newer;
-    this.newer = { atMs, commits: new Map(slots.map(({ groupId, commitIndex }) => [groupId, commitIndex])) };
+    this.newer = {
+      atMs,
+      commitIndexes: new Map(slots.map(({ groupId, commitIndex }) => [groupId, commitIndex])),
+    };
   }
 
   /** The group's commit index in the older sample; 0 if it isn't known yet. */
-  before(groupId: number): number {
-    return this.older.commits.get(groupId) ?? 0;
+  earlierCommitIndex(groupId: number): number {
+    return this.older.commitIndexes.get(groupId) ?? 0;
   }
 }

@@ -3,24 +3,31 @@
  */
 import type { AdminActivity, AdminCommandActivity, AdminSlotActivity } from '../../rpc/admin/admin-wire.js';
 import type { Manager } from '../manager.js';
-import type { History } from './history.js';
-import { Latencies } from './latency-histogram.js';
-import { callsOf, type Moment, perSecond, presentOf, type Reported, recentReports } from './overview.js';
+import type { ActivityHistory } from './history.js';
+import { LatencyHistogram } from './latency-histogram.js';
+import {
+  type ClockReading,
+  commandRate,
+  type NodeReport,
+  perSecond,
+  recentReports,
+  summarizeReports,
+} from './overview.js';
 
-const ROWS = 20;
+const DEFAULT_ROWS = 20;
 
-type ReportsByNode = ReadonlyMap<number, Reported>;
+type ReportsByNode = ReadonlyMap<number, NodeReport>;
 
-export function activityOf(
+export function buildActivity(
   manager: Manager,
-  history: Pick<History, 'present' | 'hotKeysOf'>,
-  now: Pick<Moment, 'monotonicMs'>,
+  history: Pick<ActivityHistory, 'recentReport' | 'hotKeysOf'>,
+  now: Pick<ClockReading, 'monotonicMs'>,
   rowsMax: number,
 ): AdminActivity {
-  const reported = recentReports(manager, history, now);
-  const { callsPerSecond, failedPerSecond, p50, p99, clients } = presentOf([...reported.values()]);
-  const most = rowsMax > 0 ? rowsMax : ROWS;
-  const keys = [...reported.keys()].flatMap((nodeId) => {
+  const reports = recentReports(manager, history, now);
+  const { callsPerSecond, failedPerSecond, p50, p99, clients } = summarizeReports([...reports.values()]);
+  const limit = rowsMax > 0 ? rowsMax : DEFAULT_ROWS;
+  const keys = [...reports.keys()].flatMap((nodeId) => {
     const hot = history.hotKeysOf(nodeId, now.monotonicMs)?.keys ?? [];
     return hot.map(({ key, perMille }) => ({ key, nodeId, perMille }));
   });
@@ -30,25 +37,25 @@ export function activityOf(
     p50Micros: Math.round(p50),
     p99Micros: Math.round(p99),
     clients,
-    nodes: busiest(nodesOf(manager, reported), most),
-    slots: busiest(slotsOf(manager, reported), most),
-    commands: busiest(commandsOf(reported), most),
-    keys: keys.sort((a, b) => b.perMille - a.perMille).slice(0, most),
+    nodes: busiest(nodeActivity(manager, reports), limit),
+    slots: busiest(slotActivity(manager, reports), limit),
+    commands: busiest(commandActivity(reports), limit),
+    keys: keys.sort((a, b) => b.perMille - a.perMille).slice(0, limit),
   };
 }
 
-function busiest<Row extends { readonly commandsPerSecond: number }>(rows: Row[], most: number): Row[] {
-  return rows.sort((a, b) => b.commandsPerSecond - a.commandsPerSecond).slice(0, most);
+function busiest<Row extends { readonly commandsPerSecond: number }>(rows: Row[], limit: number): Row[] {
+  return rows.sort((a, b) => b.commandsPerSecond - a.commandsPerSecond).slice(0, limit);
 }
 
-function nodesOf(manager: Manager, reported: ReportsByNode): AdminActivity['nodes'][number][] {
+function nodeActivity(manager: Manager, reports: ReportsByNode): AdminActivity['nodes'][number][] {
   const names = new Map(manager.state().nodes.map(({ nodeId, name }) => [nodeId, name]));
-  return [...reported].map(([nodeId, activity]) => {
+  return [...reports].map(([nodeId, activity]) => {
     const { process, spanMs } = activity;
     return {
       nodeId,
       name: names.get(nodeId) ?? '',
-      commandsPerSecond: callsOf(activity, 'calls'),
+      commandsPerSecond: commandRate(activity, 'calls'),
       busyPerMille: Math.round(perSecond(process.loopBusyMs, spanMs)),
       cpuPerMille: Math.round(perSecond(process.cpuMs, spanMs)),
       memoryBytes: process.memoryBytes,
@@ -59,9 +66,9 @@ function nodesOf(manager: Manager, reported: ReportsByNode): AdminActivity['node
 }
 
 /** Only slots that had work: a cluster may have a hundred thousand. */
-function slotsOf(manager: Manager, reported: ReportsByNode): AdminSlotActivity[] {
+function slotActivity(manager: Manager, reports: ReportsByNode): AdminSlotActivity[] {
   const rates = new Map<number, { readonly leaderNodeId: number; readonly commandsPerSecond: number }>();
-  for (const [leaderNodeId, { slots, spanMs }] of reported)
+  for (const [leaderNodeId, { slots, spanMs }] of reports)
     for (const { groupId, commands } of slots)
       rates.set(groupId, { leaderNodeId, commandsPerSecond: perSecond(commands, spanMs) });
   return manager.state().tables.flatMap(({ name, groups }) =>
@@ -72,15 +79,15 @@ function slotsOf(manager: Manager, reported: ReportsByNode): AdminSlotActivity[]
   );
 }
 
-function commandsOf(reported: ReportsByNode): AdminCommandActivity[] {
-  const byName = new Map<string, { calls: number; failed: number; readonly latencies: Latencies }>();
-  for (const { commands, spanMs } of reported.values())
+function commandActivity(reports: ReportsByNode): AdminCommandActivity[] {
+  const byName = new Map<string, { calls: number; failed: number; readonly latencies: LatencyHistogram }>();
+  for (const { commands, spanMs } of reports.values())
     for (const command of commands) {
-      const one = byName.get(command.name) ?? { calls: 0, failed: 0, latencies: new Latencies() };
-      byName.set(command.name, one);
-      one.calls += perSecond(command.calls, spanMs);
-      one.failed += perSecond(command.failed, spanMs);
-      one.latencies.add(command);
+      const totals = byName.get(command.name) ?? { calls: 0, failed: 0, latencies: new LatencyHistogram() };
+      byName.set(command.name, totals);
+      totals.calls += perSecond(command.calls, spanMs);
+      totals.failed += perSecond(command.failed, spanMs);
+      totals.latencies.add(command);
     }
   return [...byName].map(([name, { calls, failed, latencies }]) => ({
     name,

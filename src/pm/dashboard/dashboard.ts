@@ -11,16 +11,16 @@ import { PmError } from '../errors.js';
 import type { Leadership } from '../leadership.js';
 import type { Manager } from '../manager.js';
 import { type AdminCalls, HttpError } from './admin-calls.js';
-import { CommitTrail } from './commit-index-history.js';
-import { commandsOf, heatOf, slotsOf } from './detail-views.js';
-import { History } from './history.js';
-import { contentOf, type DataNode, keysOf } from './key-browser.js';
-import { type Moment, overviewOf } from './overview.js';
+import { CommitIndexHistory } from './commit-index-history.js';
+import { buildCommandsView, buildHeatView, buildSlotsView } from './detail-views.js';
+import { ActivityHistory } from './history.js';
+import { type DataNode, listKeys, readValue } from './key-browser.js';
+import { buildOverview, type ClockReading } from './overview.js';
 import { RespError } from './resp-client.js';
 import type { Session } from './sessions.js';
-import type { DataAccess, Elsewhere, KeysRequest, ValueRequest } from './wire.js';
+import type { DataAccess, KeysRequest, NotLeaderView, ValueRequest } from './wire.js';
 
-export interface BoardOptions {
+export interface DashboardOptions {
   readonly env: Env;
   readonly manager: Manager;
   readonly leadership: Pick<Leadership, 'isLeading' | 'otherLeader'>;
@@ -29,29 +29,29 @@ export interface BoardOptions {
   readonly url: () => string;
 }
 
-interface Kept {
+interface CachedView {
   readonly text: string;
-  readonly untilMs: number;
+  readonly expiresAtMs: number;
 }
 
 /** A view is cached at least this long. */
-const KEPT_MS = 900;
+const CACHE_MS_MIN = 900;
 /** A view is cached for this many times as long as it took to compute: all open pages together take a fiftieth of a core at most. */
-const KEPT_FACTOR = 50;
-const KEPT_MS_MAX = 10_000;
-const KEPT_VIEWS_MAX = 64;
+const CACHE_COST_FACTOR = 50;
+const CACHE_MS_MAX = 10_000;
+const CACHED_VIEWS_MAX = 64;
 
 type Query = Readonly<Record<string, string>>;
 
-export class Board {
-  readonly history = new History();
-  private readonly trail = new CommitTrail();
-  private readonly kept = new Map<string, Kept>();
+export class Dashboard {
+  readonly history = new ActivityHistory();
+  private readonly commitIndexes = new CommitIndexHistory();
+  private readonly cache = new Map<string, CachedView>();
 
-  constructor(private readonly options: BoardOptions) {}
+  constructor(private readonly options: DashboardOptions) {}
 
   /** Called with the activity that a node reports. */
-  noteActivity(nodeId: number, activity: Activity): void {
+  recordActivity(nodeId: number, activity: Activity): void {
     const { env, manager } = this.options;
     this.history.add(nodeId, env.monotonicMs(), activity, manager.catalog.state?.tables ?? []);
   }
@@ -59,75 +59,86 @@ export class Board {
   /** Returns a view as JSON. `query` is the URL's query string. Throws an HttpError or a PmError. */
   async view(name: string, query: string, { metadata }: Session): Promise<string> {
     const leader = this.options.leadership.otherLeader;
-    if (leader === undefined) return this.ownView(name, query);
+    if (leader === undefined) return this.localView(name, query);
     try {
-      const answer = await this.options.admin.call('GetBoardView', { name, query }, metadata);
-      return (answer as { readonly json: string }).json;
+      const response = await this.options.admin.call('GetBoardView', { name, query }, metadata);
+      return (response as { readonly json: string }).json;
     } catch (error) {
       if (error instanceof HttpError && error.status === 404) throw error;
       // The leader can't be reached, or is of an earlier version.
-      return JSON.stringify(await this.elsewhere(leader, metadata));
+      return JSON.stringify(await this.notLeaderView(leader, metadata));
     }
   }
 
   /** A view as this PM sees the cluster, as JSON. Throws a PmError, also where another PM leads. */
-  ownView(name: string, query: string): string {
+  localView(name: string, query: string): string {
     const leader = this.options.leadership.otherLeader;
     if (leader !== undefined)
       throw new PmError('UNAVAILABLE', `this PM does not lead, ${leader} does`, leader);
     const key = JSON.stringify([name, query]);
     const nowMs = this.options.env.monotonicMs();
-    const kept = this.kept.get(key);
-    if (kept !== undefined && nowMs < kept.untilMs) return kept.text;
-    const text = JSON.stringify(this.compute(name, Object.fromEntries(new URLSearchParams(query))));
-    const tookMs = this.options.env.monotonicMs() - nowMs;
-    this.kept.delete(key);
-    const forMs = Math.min(KEPT_MS_MAX, Math.max(KEPT_MS, tookMs * KEPT_FACTOR));
-    this.kept.set(key, { text, untilMs: nowMs + forMs });
-    if (this.kept.size > KEPT_VIEWS_MAX) this.kept.delete(this.kept.keys().next().value!);
+    const cached = this.cache.get(key);
+    if (cached !== undefined && nowMs < cached.expiresAtMs) return cached.text;
+    const text = JSON.stringify(this.computeView(name, Object.fromEntries(new URLSearchParams(query))));
+    const elapsedMs = this.options.env.monotonicMs() - nowMs;
+    this.cache.delete(key);
+    const ttlMs = Math.min(CACHE_MS_MAX, Math.max(CACHE_MS_MIN, elapsedMs * CACHE_COST_FACTOR));
+    this.cache.set(key, { text, expiresAtMs: nowMs + ttlMs });
+    if (this.cache.size > CACHED_VIEWS_MAX) this.cache.delete(this.cache.keys().next().value!);
     return text;
   }
 
   /** Answers a POST: an action, or a read that carries a password. */
-  async ask(name: string, request: object, { metadata }: Session): Promise<object> {
+  async handlePost(name: string, request: object, { metadata }: Session): Promise<object> {
     if (name === 'keys')
-      return this.asked(textsOf<KeysRequest>(request, ['pattern', 'type', 'cursor']), keysOf, metadata);
+      return this.readFromNode(
+        requireStringFields<KeysRequest>(request, ['pattern', 'type', 'cursor']),
+        listKeys,
+        metadata,
+      );
     if (name === 'value')
-      return this.asked(textsOf<ValueRequest>(request, ['key', 'cursor']), contentOf, metadata);
+      return this.readFromNode(
+        requireStringFields<ValueRequest>(request, ['key', 'cursor']),
+        readValue,
+        metadata,
+      );
     if (!name.startsWith('do/')) throw new HttpError(404, 'there is no such call');
-    const answer = await this.options.admin.act(name.slice('do/'.length), request, metadata);
+    const response = await this.options.admin.runAction(name.slice('do/'.length), request, metadata);
     // The next overview must show what was just done.
-    this.kept.clear();
-    return answer;
+    this.cache.clear();
+    return response;
   }
 
-  private compute(name: string, query: Query): object {
+  private computeView(name: string, query: Query): object {
     const { manager } = this.options;
-    const now: Moment = { monotonicMs: this.options.env.monotonicMs(), wallMs: this.options.env.wallMs() };
-    const number = (key: string, most: number): number =>
-      Math.min(most, Math.max(0, Math.trunc(Number(query[key])) || 0));
+    const now: ClockReading = {
+      monotonicMs: this.options.env.monotonicMs(),
+      wallMs: this.options.env.wallMs(),
+    };
+    const intParam = (key: string, max: number): number =>
+      Math.min(max, Math.max(0, Math.trunc(Number(query[key])) || 0));
     switch (name) {
       case 'overview':
-        return overviewOf(manager, this.history, now, number('since', Number.MAX_SAFE_INTEGER));
+        return buildOverview(manager, this.history, now, intParam('since', Number.MAX_SAFE_INTEGER));
       case 'slots':
-        return slotsOf(manager, this.history, this.trail, now, query.table ?? '');
+        return buildSlotsView(manager, this.history, this.commitIndexes, now, query.table ?? '');
       case 'heat':
-        return heatOf(manager, this.history, now, query.table ?? '');
+        return buildHeatView(manager, this.history, now, query.table ?? '');
       case 'commands':
-        return commandsOf(manager, this.history, now, Math.max(1, number('minutes', 60)));
+        return buildCommandsView(manager, this.history, now, Math.max(1, intParam('minutes', 60)));
       default:
         throw new PmError('NOT_FOUND', 'there is no such view');
     }
   }
 
-  private async elsewhere(leader: string, metadata: Session['metadata']): Promise<Elsewhere> {
+  private async notLeaderView(leader: string, metadata: Session['metadata']): Promise<NotLeaderView> {
     // The call is forwarded to the leader. If the leader is unreachable, this PM answers with its own URL. A leader without a board refuses.
-    const answer = await this.options.admin.call('GetBoard', {}, metadata).catch(() => ({ url: '' }));
-    const { url } = answer as { readonly url: string };
+    const response = await this.options.admin.call('GetBoard', {}, metadata).catch(() => ({ url: '' }));
+    const { url } = response as { readonly url: string };
     return { leader, leadingBoard: url === this.options.url() ? '' : url };
   }
 
-  private async asked<Request extends DataAccess, Page>(
+  private async readFromNode<Request extends DataAccess, Page>(
     request: Request,
     read: (node: DataNode, request: Request) => Promise<Page>,
     metadata: Session['metadata'],
@@ -145,12 +156,12 @@ export class Board {
 }
 
 /** Throws unless `fields`, and those of DataAccess, are strings in the request. */
-function textsOf<Request extends DataAccess>(
-  sent: object,
+function requireStringFields<Request extends DataAccess>(
+  body: object,
   fields: readonly (keyof Request & string)[],
 ): Request {
-  const texts = sent as Readonly<Record<string, unknown>>;
-  const missing = ['table', 'user', 'password', ...fields].find((field) => typeof texts[field] !== 'string');
+  const values = body as Readonly<Record<string, unknown>>;
+  const missing = ['table', 'user', 'password', ...fields].find((field) => typeof values[field] !== 'string');
   if (missing !== undefined) throw new HttpError(400, `${missing}: expected text`);
-  return sent as Request;
+  return body as Request;
 }

@@ -7,15 +7,15 @@ import type { TableInfo } from '../../cluster/topology.js';
 import { CommandHistory } from './command-history.js';
 import { LatencySeries } from './latency-histogram.js';
 import { SlotHeat } from './slot-heat.js';
-import { partsOf, Series, STEP_MS } from './time-series.js';
+import { STEP_MS, splitSpanIntoSteps, TimeSeries } from './time-series.js';
 
 /** The most nodes with a history. Beyond that, the node that has been silent for longest is forgotten. */
 const NODES_MAX = 1000;
-const SLOW_MAX = 256;
+const SLOW_COMMANDS_MAX = 256;
 /** Older reports say nothing about the present. */
-const PRESENT_MS = 5000;
+const REPORT_AGE_MS_MAX = 5000;
 /** Older hot keys are not shown. Nodes report them every few seconds while they look for them. */
-const HOT_KEYS_MS = 20_000;
+const HOT_KEYS_AGE_MS_MAX = 20_000;
 
 export interface NodeHistory {
   /** The newest report, and when it came. */
@@ -24,63 +24,69 @@ export interface NodeHistory {
   hotKeys: HotKeysState | undefined;
   hotKeysMs: number;
   /** How many thousandths of the time its event loop was at work. */
-  readonly busy: Series;
+  readonly utilization: TimeSeries;
 }
 
-export interface SlowCommandOf extends SlowCommand {
+export interface NodeSlowCommand extends SlowCommand {
   readonly nodeId: number;
 }
 
-export class History {
-  readonly calls = new Series();
-  readonly failed = new Series();
+export class ActivityHistory {
+  readonly calls = new TimeSeries();
+  readonly failed = new TimeSeries();
   readonly latency = new LatencySeries();
   readonly commands = new CommandHistory();
   readonly heat = new SlotHeat();
   /** The newest first. */
-  slow: readonly SlowCommandOf[] = [];
+  slow: readonly NodeSlowCommand[] = [];
   private readonly nodes = new Map<number, NodeHistory>();
 
   add(nodeId: number, nowMs: number, activity: Activity, tables: readonly TableInfo[]): void {
     const { spanMs, commands, process, slots, slowCommands, hotKeys } = activity;
     const calls = commands.reduce((sum, command) => sum + command.calls, 0);
     const failed = commands.reduce((sum, command) => sum + command.failed, 0);
-    const node = this.node(nodeId, nowMs, activity);
-    for (const [step, part] of partsOf(nowMs, spanMs)) {
-      this.calls.add(step, calls * part);
-      this.failed.add(step, failed * part);
+    const node = this.updateNode(nodeId, nowMs, activity);
+    for (const [step, fraction] of splitSpanIntoSteps(nowMs, spanMs)) {
+      this.calls.add(step, calls * fraction);
+      this.failed.add(step, failed * fraction);
       // Adds the busy time that falls into this step, in thousandths of the step.
-      node.busy.add(step, ((process?.loopBusyMs ?? 0) * part * 1000) / STEP_MS);
+      node.utilization.add(step, ((process?.loopBusyMs ?? 0) * fraction * 1000) / STEP_MS);
     }
-    this.latency.add(stepOf(nowMs), commands);
+    this.latency.add(stepAt(nowMs), commands);
     this.commands.add(nowMs, activity);
     this.heat.add(nowMs, spanMs, slots, tables);
     if (slowCommands.length > 0)
       this.slow = [...slowCommands.map((slow) => ({ ...slow, nodeId })), ...this.slow]
         .sort((a, b) => b.atMs - a.atMs)
-        .slice(0, SLOW_MAX);
+        .slice(0, SLOW_COMMANDS_MAX);
     if (hotKeys) Object.assign(node, { hotKeys, hotKeysMs: nowMs });
   }
 
   /** The node's newest report; undefined when it is too old. */
-  present(nodeId: number, nowMs: number): (Activity & { readonly process: ProcessState }) | undefined {
+  recentReport(nodeId: number, nowMs: number): (Activity & { readonly process: ProcessState }) | undefined {
     const node = this.nodes.get(nodeId);
-    if (node === undefined || nowMs - node.lastMs > PRESENT_MS || !node.last.process) return undefined;
+    if (node === undefined || nowMs - node.lastMs > REPORT_AGE_MS_MAX || !node.last.process) return undefined;
     return { ...node.last, process: node.last.process };
   }
 
-  busyOf(nodeId: number): Series | undefined {
-    return this.nodes.get(nodeId)?.busy;
+  utilizationOf(nodeId: number): TimeSeries | undefined {
+    return this.nodes.get(nodeId)?.utilization;
   }
 
   hotKeysOf(nodeId: number, nowMs: number): HotKeysState | undefined {
     const node = this.nodes.get(nodeId);
-    return node === undefined || nowMs - node.hotKeysMs > HOT_KEYS_MS ? undefined : node.hotKeys;
+    return node === undefined || nowMs - node.hotKeysMs > HOT_KEYS_AGE_MS_MAX ? undefined : node.hotKeys;
   }
 
-  private node(nodeId: number, nowMs: number, last: Activity): NodeHistory {
-    const known = this.nodes.get(nodeId);
-    const node = known ?? { last, lastMs: nowMs, busy: new Series(), hotKeys: undefined, hotKeysMs: 0 };
+  private updateNode(nodeId: number, nowMs: number, last: Activity): NodeHistory {
+    const existing = this.nodes.get(nodeId);
+    const node = existing ?? {
+      last,
+      lastMs: nowMs,
+      utilization: new TimeSeries(),
+      hotKeys: undefined,
+      hotKeysMs: 0,
+    };
     Object.assign(node, { last, lastMs: nowMs });
     // Keeps the nodes sorted by their last report, the oldest first.
     this.nodes.delete(nodeId);
@@ -90,6 +96,6 @@ export class History {
   }
 }
 
-export function stepOf(nowMs: number): number {
+export function stepAt(nowMs: number): number {
   return Math.floor(nowMs / STEP_MS);
 }

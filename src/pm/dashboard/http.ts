@@ -16,12 +16,12 @@ import { packageRoot } from '../../rpc/grpc/package-root.js';
 import type { Env } from '../../runtime/env.js';
 import { PmError } from '../errors.js';
 import { HttpError } from './admin-calls.js';
-import type { Board } from './dashboard.js';
+import type { Dashboard } from './dashboard.js';
 import type { Sessions } from './sessions.js';
-import type { Refusal } from './wire.js';
+import type { ErrorResponse } from './wire.js';
 
 const BODY_BYTES_MAX = 64 * 1024;
-const FILES: Readonly<Record<string, string>> = {
+const CONTENT_TYPES: Readonly<Record<string, string>> = {
   'index.html': 'text/html; charset=utf-8',
   'board.js': 'text/javascript; charset=utf-8',
   'board.css': 'text/css; charset=utf-8',
@@ -45,44 +45,44 @@ interface HttpResponse {
   readonly headers?: Readonly<Record<string, string>>;
 }
 
-export class BoardHttp {
+export class DashboardHttp {
   private readonly files = new Map<string, Buffer>();
 
   constructor(
-    private readonly board: Board,
+    private readonly dashboard: Dashboard,
     private readonly sessions: Sessions,
     private readonly env: Pick<Env, 'log'>,
   ) {}
 
   /** Handles the request if its path is the board's; returns false if not. */
-  take(request: IncomingMessage, response: ServerResponse): boolean {
+  tryHandle(request: IncomingMessage, response: ServerResponse): boolean {
     const [pathname = '', query = ''] = (request.url ?? '/').split('?', 2);
     if (pathname === '/' || pathname === '/board') {
       send(response, { status: 302, type: 'text/plain', body: '', headers: { location: '/board/' } });
       return true;
     }
     if (!pathname.startsWith('/board/')) return false;
-    void this.answer(request, pathname.slice('/board/'.length), query)
-      .catch((error: unknown) => this.refusal(error))
-      .then((answer) => send(response, answer));
+    void this.route(request, pathname.slice('/board/'.length), query)
+      .catch((error: unknown) => this.errorResponse(error))
+      .then((result) => send(response, result));
     return true;
   }
 
-  private async answer(request: IncomingMessage, path: string, query: string): Promise<HttpResponse> {
-    const refusal = this.sessions.refusal(request);
-    if (refusal !== undefined) throw new HttpError(403, refusal);
+  private async route(request: IncomingMessage, path: string, query: string): Promise<HttpResponse> {
+    const rejection = this.sessions.rejectionReason(request);
+    if (rejection !== undefined) throw new HttpError(403, rejection);
     const isGet = request.method === 'GET' || request.method === 'HEAD';
-    if (!path.startsWith('api/')) return this.file(path === '' ? 'index.html' : path);
+    if (!path.startsWith('api/')) return this.serveFile(path === '' ? 'index.html' : path);
     const name = path.slice('api/'.length);
     if (isGet && name === 'session') return json(this.sessions.view(request));
-    if (!isGet && name === 'login') return this.logIn(request, await bodyOf(request));
+    if (!isGet && name === 'login') return this.logIn(request, await readJsonBody(request));
     if (!isGet && name === 'logout')
       return { ...json({}), headers: { 'set-cookie': this.sessions.logOut(request) } };
-    const session = this.sessions.of(request);
+    const session = this.sessions.find(request);
     if (session === undefined) throw new HttpError(401, 'log in with the cluster token first');
     if (isGet)
-      return { status: 200, type: 'application/json', body: await this.board.view(name, query, session) };
-    return json(await this.board.ask(name, await bodyOf(request), session));
+      return { status: 200, type: 'application/json', body: await this.dashboard.view(name, query, session) };
+    return json(await this.dashboard.handlePost(name, await readJsonBody(request), session));
   }
 
   private logIn(head: IncomingMessage, request: { readonly clusterToken?: unknown }): HttpResponse {
@@ -91,8 +91,8 @@ export class BoardHttp {
     return { ...json({}), headers: { 'set-cookie': cookie } };
   }
 
-  private file(name: string): HttpResponse {
-    const type = Object.hasOwn(FILES, name) ? FILES[name] : undefined;
+  private serveFile(name: string): HttpResponse {
+    const type = Object.hasOwn(CONTENT_TYPES, name) ? CONTENT_TYPES[name] : undefined;
     if (type === undefined) throw new HttpError(404, 'there is no such file');
     let body = this.files.get(name);
     if (body === undefined) {
@@ -102,7 +102,7 @@ export class BoardHttp {
     return { status: 200, type, body };
   }
 
-  private refusal(error: unknown): HttpResponse {
+  private errorResponse(error: unknown): HttpResponse {
     if (error instanceof HttpError) return json({ error: error.message }, error.status);
     if (error instanceof PmError)
       return json({ error: error.message }, error.code === 'NOT_FOUND' ? 404 : 503);
@@ -111,7 +111,7 @@ export class BoardHttp {
   }
 }
 
-function json(body: object | Refusal, status = 200): HttpResponse {
+function json(body: object | ErrorResponse, status = 200): HttpResponse {
   return { status, type: 'application/json', body: JSON.stringify(body) };
 }
 
@@ -121,7 +121,7 @@ function send(response: ServerResponse, { status, type, body, headers }: HttpRes
   response.end(body);
 }
 
-async function bodyOf(request: IncomingMessage): Promise<object> {
+async function readJsonBody(request: IncomingMessage): Promise<object> {
   const chunks: Buffer[] = [];
   let bytes = 0;
   try {
@@ -135,6 +135,9 @@ async function bodyOf(request: IncomingMessage): Promise<object> {
   } catch {
     // The body ended early or is not JSON: both are refused below.
   }
-  const isLarge = bytes > BODY_BYTES_MAX;
-  throw new HttpError(isLarge ? 413 : 400, `the request is ${isLarge ? 'too large' : 'no JSON object'}`);
+  const isTooLarge = bytes > BODY_BYTES_MAX;
+  throw new HttpError(
+    isTooLarge ? 413 : 400,
+    `the request is ${isTooLarge ? 'too large' : 'no JSON object'}`,
+  );
 }

@@ -17,21 +17,21 @@ export interface DataNode {
 const KEYS_MIN = 50;
 const SCANS_MAX = 20;
 const SCAN_COUNT = '500';
-const ELEMENTS = 100;
-const STRING_BYTES = 4096;
-const DOCUMENT_BYTES = 1024 * 1024;
+const ELEMENTS_PER_PAGE = 100;
+const STRING_BYTES_PER_PAGE = 4096;
+const SMALL_DOCUMENT_BYTES_MAX = 1024 * 1024;
 
-export function keysOf(node: DataNode, request: KeysRequest): Promise<KeysPage> {
+export function listKeys(node: DataNode, request: KeysRequest): Promise<KeysPage> {
   const { pattern, type } = request;
   const filter = [
-    ...(pattern === '' ? [] : ['MATCH', bytesOf(pattern)]),
+    ...(pattern === '' ? [] : ['MATCH', toBytes(pattern)]),
     ...(type === '' ? [] : ['TYPE', type]),
   ];
-  return inTable(node, request, async (client) => {
+  return withTableConnection(node, request, async (client) => {
     const found: Buffer[] = [];
     let cursor = request.cursor;
     for (let scans = 0; scans < SCANS_MAX && found.length < KEYS_MIN; scans++) {
-      const [next, keys] = (await client.ask('SCAN', cursor, ...filter, 'COUNT', SCAN_COUNT)) as [
+      const [next, keys] = (await client.send('SCAN', cursor, ...filter, 'COUNT', SCAN_COUNT)) as [
         Buffer,
         Buffer[],
       ];
@@ -41,8 +41,8 @@ export function keysOf(node: DataNode, request: KeysRequest): Promise<KeysPage> 
     }
     const keys = await Promise.all(
       found.map(async (key) => {
-        const [keyType, ttlMs] = await Promise.all([client.ask('TYPE', key), client.ask('PTTL', key)]);
-        return { key: textOf(key), type: String(keyType), ttlMs: Number(ttlMs) };
+        const [keyType, ttlMs] = await Promise.all([client.send('TYPE', key), client.send('PTTL', key)]);
+        return { key: toText(key), type: String(keyType), ttlMs: Number(ttlMs) };
       }),
     );
     // Keys may have been deleted or have expired since the scan.
@@ -50,11 +50,11 @@ export function keysOf(node: DataNode, request: KeysRequest): Promise<KeysPage> 
   });
 }
 
-export function contentOf(node: DataNode, request: ValueRequest): Promise<ValuePage> {
-  const key = bytesOf(request.key);
-  return inTable(node, request, async (client) => {
-    const type = String(await client.ask('TYPE', key));
-    const ttlMs = Number(await client.ask('PTTL', key));
+export function readValue(node: DataNode, request: ValueRequest): Promise<ValuePage> {
+  const key = toBytes(request.key);
+  return withTableConnection(node, request, async (client) => {
+    const type = String(await client.send('TYPE', key));
+    const ttlMs = Number(await client.send('PTTL', key));
     const read = READERS[type];
     if (type === 'none') throw new RespError('there is no such key any more');
     if (read === undefined) return { type, ttlMs, size: 0, rows: [], cursor: '' };
@@ -67,93 +67,101 @@ type Reader = (client: RespClient, key: Buffer, cursor: string) => Promise<Value
 
 const READERS: Readonly<Record<string, Reader>> = {
   string: async (client, key, cursor) => {
-    const from = offsetOf(cursor);
-    const size = Number(await client.ask('STRLEN', key));
-    const part = await client.ask('GETRANGE', key, `${from}`, `${from + STRING_BYTES - 1}`);
-    return { size, rows: [[textOf(part)]], cursor: nextCursor(from + STRING_BYTES, size) };
+    const from = parseOffset(cursor);
+    const size = Number(await client.send('STRLEN', key));
+    const chunk = await client.send('GETRANGE', key, `${from}`, `${from + STRING_BYTES_PER_PAGE - 1}`);
+    return { size, rows: [[toText(chunk)]], cursor: nextCursor(from + STRING_BYTES_PER_PAGE, size) };
   },
   list: async (client, key, cursor) => {
-    const from = offsetOf(cursor);
-    const size = Number(await client.ask('LLEN', key));
-    const items = await client.ask('LRANGE', key, `${from}`, `${from + ELEMENTS - 1}`);
-    const rows = listOf(items).map((item, at) => [`${from + at}`, textOf(item)]);
-    return { size, rows, cursor: nextCursor(from + ELEMENTS, size) };
+    const from = parseOffset(cursor);
+    const size = Number(await client.send('LLEN', key));
+    const items = await client.send('LRANGE', key, `${from}`, `${from + ELEMENTS_PER_PAGE - 1}`);
+    const rows = toArray(items).map((item, at) => [`${from + at}`, toText(item)]);
+    return { size, rows, cursor: nextCursor(from + ELEMENTS_PER_PAGE, size) };
   },
   zset: async (client, key, cursor) => {
-    const from = offsetOf(cursor);
-    const size = Number(await client.ask('ZCARD', key));
-    const items = await client.ask('ZRANGE', key, `${from}`, `${from + ELEMENTS - 1}`, 'WITHSCORES');
-    const rows = pairsOf(items).map(([member, score]) => [score!, member!]);
-    return { size, rows, cursor: nextCursor(from + ELEMENTS, size) };
+    const from = parseOffset(cursor);
+    const size = Number(await client.send('ZCARD', key));
+    const items = await client.send(
+      'ZRANGE',
+      key,
+      `${from}`,
+      `${from + ELEMENTS_PER_PAGE - 1}`,
+      'WITHSCORES',
+    );
+    const rows = toPairs(items).map(([member, score]) => [score!, member!]);
+    return { size, rows, cursor: nextCursor(from + ELEMENTS_PER_PAGE, size) };
   },
   set: async (client, key, cursor) => {
-    const size = Number(await client.ask('SCARD', key));
+    const size = Number(await client.send('SCARD', key));
     const [next, items] = await scan(client, 'SSCAN', key, cursor);
-    return { size, rows: listOf(items).map((item) => [textOf(item)]), cursor: next };
+    return { size, rows: toArray(items).map((item) => [toText(item)]), cursor: next };
   },
   hash: async (client, key, cursor) => {
-    const size = Number(await client.ask('HLEN', key));
+    const size = Number(await client.send('HLEN', key));
     const [next, items] = await scan(client, 'HSCAN', key, cursor);
-    return { size, rows: pairsOf(items), cursor: next };
+    return { size, rows: toPairs(items), cursor: next };
   },
   stream: async (client, key, cursor) => {
-    const size = Number(await client.ask('XLEN', key));
+    const size = Number(await client.send('XLEN', key));
     const after = cursor === '0' ? '-' : `(${cursor}`;
-    const entries = listOf(await client.ask('XRANGE', key, after, '+', 'COUNT', `${ELEMENTS}`)).map(listOf);
-    const rows = entries.map(([id, fields]) => [textOf(id!), ...listOf(fields!).map(textOf)]);
-    return { size, rows, cursor: rows.length < ELEMENTS ? '' : rows.at(-1)![0]! };
+    const entries = toArray(
+      await client.send('XRANGE', key, after, '+', 'COUNT', `${ELEMENTS_PER_PAGE}`),
+    ).map(toArray);
+    const rows = entries.map(([id, fields]) => [toText(id!), ...toArray(fields!).map(toText)]);
+    return { size, rows, cursor: rows.length < ELEMENTS_PER_PAGE ? '' : rows.at(-1)![0]! };
   },
-  'ReJSON-RL': documentRows,
-  'MBbloom--': figuresBy('BF.INFO'),
-  MBbloomCF: figuresBy('CF.INFO'),
-  'CMSk-TYPE': figuresBy('CMS.INFO'),
-  'TopK-TYPE': figuresBy('TOPK.INFO'),
-  'TDIS-TYPE': figuresBy('TDIGEST.INFO'),
+  'ReJSON-RL': readJsonDocument,
+  'MBbloom--': infoReader('BF.INFO'),
+  MBbloomCF: infoReader('CF.INFO'),
+  'CMSk-TYPE': infoReader('CMS.INFO'),
+  'TopK-TYPE': infoReader('TOPK.INFO'),
+  'TDIS-TYPE': infoReader('TDIGEST.INFO'),
 };
 
 /** A row for each top-level member or element of a JSON document. For a large document only their types are read: a single one may be huge. */
-async function documentRows(client: RespClient, key: Buffer, cursor: string): Promise<ValueRows> {
-  const from = offsetOf(cursor);
-  const isSmall = Number(await client.ask('JSON.DEBUG', 'MEMORY', key)) <= DOCUMENT_BYTES;
-  const shown = async (path: Buffer): Promise<string> =>
+async function readJsonDocument(client: RespClient, key: Buffer, cursor: string): Promise<ValueRows> {
+  const from = parseOffset(cursor);
+  const isSmall = Number(await client.send('JSON.DEBUG', 'MEMORY', key)) <= SMALL_DOCUMENT_BYTES_MAX;
+  const readPath = async (path: Buffer): Promise<string> =>
     isSmall
-      ? textOf(await client.ask('JSON.GET', key, path))
-      : `(${textOf(await client.ask('JSON.TYPE', key, path))})`;
-  const type = textOf(await client.ask('JSON.TYPE', key));
+      ? toText(await client.send('JSON.GET', key, path))
+      : `(${toText(await client.send('JSON.TYPE', key, path))})`;
+  const type = toText(await client.send('JSON.TYPE', key));
   if (type !== 'array' && type !== 'object')
-    return { size: 1, rows: [[await shown(bytesOf('.'))]], cursor: '' };
-  const size = Number(await client.ask(type === 'array' ? 'JSON.ARRLEN' : 'JSON.OBJLEN', key));
+    return { size: 1, rows: [[await readPath(toBytes('.'))]], cursor: '' };
+  const size = Number(await client.send(type === 'array' ? 'JSON.ARRLEN' : 'JSON.OBJLEN', key));
   const names =
     type === 'object'
-      ? listOf(await client.ask('JSON.OBJKEYS', key))
-          .slice(from, from + ELEMENTS)
-          .map(textOf)
-      : Array.from({ length: Math.min(ELEMENTS, size - from) }, (_, at) => from + at);
+      ? toArray(await client.send('JSON.OBJKEYS', key))
+          .slice(from, from + ELEMENTS_PER_PAGE)
+          .map(toText)
+      : Array.from({ length: Math.min(ELEMENTS_PER_PAGE, size - from) }, (_, at) => from + at);
   const rows = await Promise.all(
-    names.map(async (name) => [`${name}`, await shown(bytesOf(`[${JSON.stringify(name)}]`))]),
+    names.map(async (name) => [`${name}`, await readPath(toBytes(`[${JSON.stringify(name)}]`))]),
   );
-  return { size, rows, cursor: nextCursor(from + ELEMENTS, size) };
+  return { size, rows, cursor: nextCursor(from + ELEMENTS_PER_PAGE, size) };
 }
 
 /** Filters and sketches keep no elements that could be listed, so their figures are shown. */
-function figuresBy(command: string): Reader {
+function infoReader(command: string): Reader {
   return async (client, key) => {
-    const size = Number(await client.ask('MEMORY', 'USAGE', key));
-    return { size, rows: pairsOf(await client.ask(command, key)), cursor: '' };
+    const size = Number(await client.send('MEMORY', 'USAGE', key));
+    return { size, rows: toPairs(await client.send(command, key)), cursor: '' };
   };
 }
 
 /** Runs `read` on a connection that has logged in, if there is a password, and has selected the table. */
-function inTable<T>(
+function withTableConnection<T>(
   { host, respPort }: DataNode,
   { table, user, password }: DataAccess,
   read: (client: RespClient) => Promise<T>,
 ): Promise<T> {
-  return RespClient.talk(host, respPort, async (client) => {
+  return RespClient.withConnection(host, respPort, async (client) => {
     // The owner of a numbered database is the default user; that of a named table has the table's name.
     const owner = /^\d+$/.test(table) ? 'default' : table;
-    if (password !== '') await client.ask('AUTH', user === '' ? owner : user, password);
-    if (table !== 'default') await client.ask('SELECT', table);
+    if (password !== '') await client.send('AUTH', user === '' ? owner : user, password);
+    if (table !== 'default') await client.send('SELECT', table);
     return read(client);
   });
 }
@@ -164,12 +172,12 @@ async function scan(
   key: Buffer,
   cursor: string,
 ): Promise<[next: string, items: PlainReply]> {
-  const [next, items] = listOf(await client.ask(command, key, cursor, 'COUNT', `${ELEMENTS}`));
-  const text = textOf(next!);
+  const [next, items] = toArray(await client.send(command, key, cursor, 'COUNT', `${ELEMENTS_PER_PAGE}`));
+  const text = toText(next!);
   return [text === '0' ? '' : text, items!];
 }
 
-function offsetOf(cursor: string): number {
+function parseOffset(cursor: string): number {
   if (!/^\d{1,15}$/.test(cursor)) throw new RespError('cursor: expected what the last page gave');
   return Number(cursor);
 }
@@ -178,20 +186,20 @@ function nextCursor(offset: number, size: number): string {
   return offset < size ? `${offset}` : '';
 }
 
-function listOf(answer: PlainReply): readonly PlainReply[] {
-  return Array.isArray(answer) ? answer : [];
+function toArray(reply: PlainReply): readonly PlainReply[] {
+  return Array.isArray(reply) ? reply : [];
 }
 
-function pairsOf(answer: PlainReply): readonly (readonly string[])[] {
-  const items = listOf(answer).map(textOf);
+function toPairs(reply: PlainReply): readonly (readonly string[])[] {
+  const items = toArray(reply).map(toText);
   return items.flatMap((item, at) => (at % 2 === 0 ? [[item, items[at + 1]!]] : []));
 }
 
-/** One character for each byte, here and in `bytesOf`. */
-function textOf(answer: PlainReply): string {
-  return Buffer.isBuffer(answer) ? answer.toString('latin1') : String(answer ?? '');
+/** One character for each byte, here and in `toBytes`. */
+function toText(reply: PlainReply): string {
+  return Buffer.isBuffer(reply) ? reply.toString('latin1') : String(reply ?? '');
 }
 
-function bytesOf(text: string): Buffer {
+function toBytes(text: string): Buffer {
   return Buffer.from(text, 'latin1');
 }

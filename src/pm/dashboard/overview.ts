@@ -9,66 +9,74 @@ import type { NodeInfo, TableInfo } from '../../cluster/topology.js';
 import type { AdminNode } from '../../rpc/admin/admin-wire.js';
 import { hostPort } from '../../rpc/security/credentials.js';
 import { HealthView } from '../health/health-view.js';
-import { missingCopies } from '../health/risks.js';
+import { missingReplicas } from '../health/risks.js';
 import type { Manager } from '../manager.js';
 import type { State } from '../model.js';
 import { operationView } from '../operations/views.js';
-import { wantedCopies } from '../replicas/replica-count.js';
+import { targetReplicaCount } from '../replicas/replica-count.js';
 import { nodeViews } from '../services/views.js';
-import { type History, stepOf } from './history.js';
-import { Latencies } from './latency-histogram.js';
+import { type ActivityHistory, stepAt } from './history.js';
+import { LatencyHistogram } from './latency-histogram.js';
 import { STEP_MS, STEPS } from './time-series.js';
-import type { Chart, NodePresent, NodeRow, Overview, Present, TableRow } from './wire.js';
+import type { Chart, ClusterLoad, NodeLoad, NodeRow, Overview, TableRow } from './wire.js';
 
-export interface Moment {
+export interface ClockReading {
   readonly monotonicMs: number;
   readonly wallMs: number;
 }
 
-export type Reported = Activity & { readonly process: ProcessState };
+export type NodeReport = Activity & { readonly process: ProcessState };
 
 /** The chart shows at most this many nodes, those with the lowest ids. */
 const CHARTED_NODES_MAX = 100;
-const COMMANDS_SHOWN = 6;
+const TOP_COMMANDS_MAX = 6;
 /** Sorts node-2 before node-10. */
 const BY_NAME = new Intl.Collator('en', { numeric: true });
 
 /** `since` is the first step that the page doesn't have yet. */
-export function overviewOf(manager: Manager, history: History, now: Moment, since: number): Overview {
+export function buildOverview(
+  manager: Manager,
+  history: ActivityHistory,
+  now: ClockReading,
+  since: number,
+): Overview {
   const state = manager.state();
-  const reported = recentReports(manager, history, now);
+  const reports = recentReports(manager, history, now);
   const health = new HealthView(manager.nodeRegistry);
   return {
     atMs: now.wallMs,
     clusterId: state.cluster.clusterId,
-    risks: [...manager.risks(), ...fullDisks(state.nodes, reported), ...brokenPromises(history, now)],
-    now: presentOf([...reported.values()]),
+    risks: [...manager.risks(), ...lowDiskRisks(state.nodes, reports), ...clusterErrorRisks(history, now)],
+    now: summarizeReports([...reports.values()]),
     nodes: nodeViews(state, manager.nodeRegistry)
-      .map((node) => nodeRow(node, reported.get(node.nodeId)))
+      .map((node) => nodeRow(node, reports.get(node.nodeId)))
       .sort((a, b) => BY_NAME.compare(a.name, b.name) || a.nodeId - b.nodeId),
     tables: userTables(state.tables).map((table) => tableRow(table, health)),
-    operations: operationsOf(state, manager),
-    chart: chartOf(history, state, now, since),
+    operations: listOperations(state, manager),
+    chart: buildChart(history, state, now, since),
   };
 }
 
 /** Recent reports by node, of the nodes that are alive. */
 export function recentReports(
   manager: Manager,
-  history: Pick<History, 'present'>,
-  now: Pick<Moment, 'monotonicMs'>,
-): ReadonlyMap<number, Reported> {
+  history: Pick<ActivityHistory, 'recentReport'>,
+  now: Pick<ClockReading, 'monotonicMs'>,
+): ReadonlyMap<number, NodeReport> {
   return new Map(
     manager.state().nodes.flatMap(({ nodeId }) => {
-      const activity = history.present(nodeId, now.monotonicMs);
+      const activity = history.recentReport(nodeId, now.monotonicMs);
       return activity && manager.nodeRegistry.isAlive(nodeId) ? [[nodeId, activity] as const] : [];
     }),
   );
 }
 
-function fullDisks(nodes: readonly NodeInfo[], reported: ReadonlyMap<number, Reported>): Overview['risks'] {
+function lowDiskRisks(
+  nodes: readonly NodeInfo[],
+  reports: ReadonlyMap<number, NodeReport>,
+): Overview['risks'] {
   return nodes.flatMap(({ nodeId, name }) => {
-    const process = reported.get(nodeId)?.process;
+    const process = reports.get(nodeId)?.process;
     if (process?.diskLow !== true) return [];
     const free = `${Math.round(process.diskFreeBytes / 2 ** 20)} MiB free`;
     const text = `${name} (${nodeId}): its disk is nearly full, ${free}; writes are refused once a majority's are`;
@@ -77,21 +85,21 @@ function fullDisks(nodes: readonly NodeInfo[], reported: ReadonlyMap<number, Rep
 }
 
 /** Errors that are the cluster's fault and no client's. */
-const BROKEN_PROMISES: Readonly<Record<string, string>> = {
+const CLUSTER_ERRORS: Readonly<Record<string, string>> = {
   CLUSTERDOWN: 'commands were refused, because their slot had no leader',
   MISCONF: 'writes were refused, because disks are nearly full',
   UNCERTAIN: 'commands may or may not have been executed',
 };
 /** Minutes that are counted, with the present one, which may just have begun. */
-const BROKEN_MINUTES = 2;
+const ERROR_WINDOW_MINUTES = 2;
 
-function brokenPromises(history: History, { monotonicMs }: Moment): Overview['risks'] {
-  const { errors } = history.commands.totals(monotonicMs, BROKEN_MINUTES);
+function clusterErrorRisks(history: ActivityHistory, { monotonicMs }: ClockReading): Overview['risks'] {
+  const { errors } = history.commands.totals(monotonicMs, ERROR_WINDOW_MINUTES);
   return errors.flatMap(([code, count]) => {
-    const what = BROKEN_PROMISES[code];
-    return what === undefined
+    const description = CLUSTER_ERRORS[code];
+    return description === undefined
       ? []
-      : [{ kind: 'errors', text: `in the last minutes ${count} ${what} (${code})` }];
+      : [{ kind: 'errors', text: `in the last minutes ${count} ${description} (${code})` }];
   });
 }
 
@@ -99,37 +107,37 @@ export function perSecond(count: number, spanMs: number): number {
   return (count * 1000) / Math.max(1, spanMs);
 }
 
-export function callsOf({ commands, spanMs }: Activity, figure: 'calls' | 'failed'): number {
+export function commandRate({ commands, spanMs }: Activity, counter: 'calls' | 'failed'): number {
   return perSecond(
-    commands.reduce((sum, command) => sum + command[figure], 0),
+    commands.reduce((sum, command) => sum + command[counter], 0),
     spanMs,
   );
 }
 
-export function presentOf(reported: readonly Reported[]): Present {
-  const latencies = new Latencies();
+export function summarizeReports(reports: readonly NodeReport[]): ClusterLoad {
+  const latencies = new LatencyHistogram();
   const commands = new Map<string, number>();
-  for (const { commands: called, spanMs } of reported)
-    for (const command of called) {
+  for (const { commands: commandStats, spanMs } of reports)
+    for (const command of commandStats) {
       latencies.add(command);
       commands.set(command.name, (commands.get(command.name) ?? 0) + perSecond(command.calls, spanMs));
     }
-  const sum = (of: (activity: Reported) => number): number =>
-    reported.reduce((total, one) => total + of(one), 0);
+  const sum = (select: (activity: NodeReport) => number): number =>
+    reports.reduce((total, report) => total + select(report), 0);
   return {
-    callsPerSecond: sum((activity) => callsOf(activity, 'calls')),
-    failedPerSecond: sum((activity) => callsOf(activity, 'failed')),
+    callsPerSecond: sum((activity) => commandRate(activity, 'calls')),
+    failedPerSecond: sum((activity) => commandRate(activity, 'failed')),
     p50: latencies.percentile(50),
     p99: latencies.percentile(99),
     clients: sum(({ process }) => process.clients),
     commands: [...commands]
       .map(([name, rate]) => ({ name, perSecond: rate }))
       .sort((a, b) => b.perSecond - a.perSecond)
-      .slice(0, COMMANDS_SHOWN),
+      .slice(0, TOP_COMMANDS_MAX),
   };
 }
 
-function nodeRow(node: AdminNode, reported: Reported | undefined): NodeRow {
+function nodeRow(node: AdminNode, report: NodeReport | undefined): NodeRow {
   return {
     nodeId: node.nodeId,
     name: node.name,
@@ -141,7 +149,7 @@ function nodeRow(node: AdminNode, reported: Reported | undefined): NodeRow {
     certificateEndsMs: node.certificateEndsMs ?? 0,
     leads: node.leaders,
     copies: node.slots ?? 0,
-    ...(reported && { now: nodePresent(reported) }),
+    ...(report && { now: nodeStats(report) }),
   };
 }
 
@@ -150,12 +158,12 @@ function nodeState({ alive, disconnected, draining }: AdminNode): NodeRow['state
   return draining ? 'draining' : 'up';
 }
 
-function nodePresent(reported: Reported): NodePresent {
-  const { memoryBytes, clients, diskFreeBytes, diskBytes, waitsFor, loopBusyMs, cpuMs } = reported.process;
+function nodeStats(report: NodeReport): NodeLoad {
+  const { memoryBytes, clients, diskFreeBytes, diskBytes, waitsFor, loopBusyMs, cpuMs } = report.process;
   return {
-    callsPerSecond: callsOf(reported, 'calls'),
-    busy: Math.round(perSecond(loopBusyMs, reported.spanMs)),
-    cpu: Math.round(perSecond(cpuMs, reported.spanMs)),
+    callsPerSecond: commandRate(report, 'calls'),
+    busy: Math.round(perSecond(loopBusyMs, report.spanMs)),
+    cpu: Math.round(perSecond(cpuMs, report.spanMs)),
     ...{ memoryBytes, clients, diskFreeBytes, diskBytes, waitsFor },
   };
 }
@@ -163,13 +171,13 @@ function nodePresent(reported: Reported): NodePresent {
 function tableRow(table: TableInfo, health: HealthView): TableRow {
   const leaders = table.groups.map((group) => health.leaderOf(group.groupId));
   const changing = table.groups.filter((group) =>
-    missingCopies(group, health).some(({ lack }) => lack === 'gets its copy'),
+    missingReplicas(group, health).some(({ missingReason }) => missingReason === 'gets its copy'),
   );
   return {
     name: table.name,
     slots: table.slots,
     replicas: table.replicas,
-    replicasWanted: wantedCopies(table),
+    replicasWanted: targetReplicaCount(table),
     mode: table.mode,
     passwords: table.passwordHash === undefined ? 0 : table.olderPasswordHash === undefined ? 1 : 2,
     keys: leaders.reduce((sum, leader) => sum + (leader?.report.keys ?? 0), 0),
@@ -179,20 +187,22 @@ function tableRow(table: TableInfo, health: HealthView): TableRow {
 }
 
 /** The newest first. */
-function operationsOf(state: State, { operations }: Manager): Overview['operations'] {
-  const views = state.operations.map((one) => operationView(state, one, operations.leftOf(one)));
+function listOperations(state: State, { operations }: Manager): Overview['operations'] {
+  const views = state.operations.map((operation) =>
+    operationView(state, operation, operations.remainingWork(operation)),
+  );
   return views.reverse();
 }
 
-function chartOf(history: History, { nodes }: State, now: Moment, since: number): Chart {
+function buildChart(history: ActivityHistory, { nodes }: State, now: ClockReading, since: number): Chart {
   // The present step is left out: it isn't complete yet.
-  const end = stepOf(now.monotonicMs);
+  const end = stepAt(now.monotonicMs);
   const first = Math.min(end, Math.max(since, end - STEPS + 1, 0));
-  history.latency.settle(end);
-  const rates = (series: History['calls']): number[] =>
-    series.between(first, end).map((count) => rounded(perSecond(count, STEP_MS)));
+  history.latency.flush(end);
+  const rates = (series: ActivityHistory['calls']): number[] =>
+    series.between(first, end).map((count) => roundRate(perSecond(count, STEP_MS)));
   const charted = nodes.slice(0, CHARTED_NODES_MAX).flatMap(({ nodeId }) => {
-    const busy = history.busyOf(nodeId);
+    const busy = history.utilizationOf(nodeId);
     return busy === undefined ? [] : [[nodeId, busy.between(first, end).map(Math.round)] as const];
   });
   return {
@@ -208,6 +218,6 @@ function chartOf(history: History, { nodes }: State, now: Moment, since: number)
 }
 
 /** Rounds a rate, to keep the JSON short. */
-function rounded(value: number): number {
+function roundRate(value: number): number {
   return value < 100 ? Math.round(value * 10) / 10 : Math.round(value);
 }

@@ -10,7 +10,7 @@ import { FormatError } from '../../util/bytes.js';
 /** Bulk strings are Buffers; errors are thrown by `RespClient.ask`. */
 export type PlainReply = Buffer | string | number | null | readonly PlainReply[];
 
-const TALK_MS_MAX = 5000;
+const IDLE_TIMEOUT_MS = 5000;
 const REPLY_BYTES_MAX = 4 * 1024 * 1024;
 const CRLF = Buffer.from('\r\n');
 
@@ -20,71 +20,75 @@ export class RespError extends Error {}
 export class RespClient {
   private readonly decoder = new ReplyDecoder({ ...DEFAULT_DECODER_LIMITS, replyBytesMax: REPLY_BYTES_MAX });
   /** Requests that have no answer yet, oldest first. */
-  private readonly waiting: { resolve(answer: PlainReply): void; reject(why: Error): void }[] = [];
+  private readonly pending: { resolve(reply: PlainReply): void; reject(error: Error): void }[] = [];
   /** Why the connection has ended; undefined while it is open. */
-  private over: Error | undefined;
+  private closeError: Error | undefined;
 
   private constructor(private readonly socket: Socket) {
     socket.setNoDelay(true);
-    socket.setTimeout(TALK_MS_MAX, () => this.end(new RespError('the node does not answer')));
-    socket.on('data', (chunk: Buffer) => this.take(chunk));
-    socket.on('error', (error) => this.end(new RespError(`the node can't be asked: ${error.message}`)));
+    socket.setTimeout(IDLE_TIMEOUT_MS, () => this.close(new RespError('the node does not answer')));
+    socket.on('data', (chunk: Buffer) => this.onData(chunk));
+    socket.on('error', (error) => this.close(new RespError(`the node can't be asked: ${error.message}`)));
     socket.on('close', () =>
-      this.end(
+      this.close(
         new RespError('the node closed the connection (where clients speak TLS, the board can show no keys)'),
       ),
     );
   }
 
-  /** Runs `talk` on a new connection, and closes that afterwards. */
-  static async talk<T>(host: string, port: number, talk: (client: RespClient) => Promise<T>): Promise<T> {
+  /** Runs `withConnection` on a new connection, and closes that afterwards. */
+  static async withConnection<T>(
+    host: string,
+    port: number,
+    use: (client: RespClient) => Promise<T>,
+  ): Promise<T> {
     const client = new RespClient(connect({ host, port }));
     try {
-      return await talk(client);
+      return await use(client);
     } finally {
       client.socket.destroy();
     }
   }
 
   /** Sends a command. Rejects with a RespError. Calls may be pipelined. */
-  ask(...words: readonly (string | Buffer)[]): Promise<PlainReply> {
-    if (this.over !== undefined) return Promise.reject(this.over);
-    const parts = words.flatMap((word) => {
-      const bytes = Buffer.from(word as string);
+  send(...args: readonly (string | Buffer)[]): Promise<PlainReply> {
+    if (this.closeError !== undefined) return Promise.reject(this.closeError);
+    const chunks = args.flatMap((arg) => {
+      const bytes = Buffer.from(arg as string);
       return [Buffer.from(`$${bytes.length}\r\n`), bytes, CRLF];
     });
-    this.socket.write(Buffer.concat([Buffer.from(`*${words.length}\r\n`), ...parts]));
+    this.socket.write(Buffer.concat([Buffer.from(`*${args.length}\r\n`), ...chunks]));
     return new Promise((resolve, reject) => {
-      this.waiting.push({ resolve, reject });
+      this.pending.push({ resolve, reject });
     });
   }
 
-  private take(chunk: Buffer): void {
+  private onData(chunk: Buffer): void {
     const { decoder } = this;
     try {
       decoder.feed(chunk);
       for (let reply = decoder.next(); reply !== undefined; reply = decoder.next()) {
-        const waiting = this.waiting.shift();
-        if (reply.kind === 'error') waiting?.reject(new RespError(reply.text));
-        else waiting?.resolve(plainOf(reply));
+        const request = this.pending.shift();
+        if (reply.kind === 'error') request?.reject(new RespError(reply.text));
+        else request?.resolve(toPlainReply(reply));
       }
     } catch (error) {
       if (!(error instanceof FormatError)) throw error;
-      const most = `more than ${REPLY_BYTES_MAX / 2 ** 20} MiB, or nothing that a node says`;
-      this.end(new RespError(`this page is not shown: ${most} (${error.message})`));
+      const problem = `more than ${REPLY_BYTES_MAX / 2 ** 20} MiB, or nothing that a node says`;
+      this.close(new RespError(`this page is not shown: ${problem} (${error.message})`));
     }
   }
 
-  private end(why: Error): void {
-    this.over ??= why;
+  private close(error: Error): void {
+    this.closeError ??= error;
     this.socket.destroy();
-    for (const { reject } of this.waiting.splice(0)) reject(this.over);
+    for (const { reject } of this.pending.splice(0)) reject(this.closeError);
   }
 }
 
 /** Nodes answer in RESP2 here. */
-function plainOf(reply: Reply): PlainReply {
-  if ('items' in reply) return reply.items.map(plainOf);
+function toPlainReply(reply: Reply): PlainReply {
+  if ('items' in reply) return reply.items.map(toPlainReply);
   if (reply.kind === 'bulk') return reply.bytes;
   if (reply.kind === 'integer') return Number(reply.value);
   return reply.kind === 'simple' ? reply.text : null;

@@ -14,11 +14,11 @@ import { isLoopback, type Security } from '../../rpc/security/credentials.js';
 import type { SessionView } from './wire.js';
 
 export interface SessionsOptions {
-  readonly security: Pick<Security, 'admits'>;
+  readonly security: Pick<Security, 'isAuthorized'>;
   readonly needsLogin: boolean;
   readonly monotonicMs: () => number;
   /** Makes a new secret that is hard to guess. */
-  readonly secret: () => string;
+  readonly generateSecret: () => string;
   /** Part of the cookie's name, since browsers send a cookie to all ports of a machine. */
   readonly port: () => number;
 }
@@ -40,77 +40,82 @@ export interface RequestHead {
 export const TOKEN_HEADER = 'x-talus-board';
 const SESSIONS_MAX = 1000;
 const IDLE_MS_MAX = 12 * 3_600_000;
-const NO_TOKEN =
+const NO_TOKEN_MESSAGE =
   'the board needs cluster-token-file: this PM knows its clients by certificates only, which a browser does not show here';
 
 export class Sessions {
   /** Sorted by their last use, the latest last. */
-  private readonly sessions = new Map<string, Session & { usedMs: number }>();
+  private readonly sessions = new Map<string, Session & { lastUsedMs: number }>();
   /** The session of clients that have not logged in. */
   private readonly anonymous: Session;
 
   constructor(private readonly options: SessionsOptions) {
-    this.anonymous = { token: options.secret(), metadata: new Metadata() };
+    this.anonymous = { token: options.generateSecret(), metadata: new Metadata() };
   }
 
   /** Why the request is refused, with or without a login; undefined: it isn't. */
-  refusal(head: RequestHead): string | undefined {
-    const host = one(head, 'host') ?? '';
+  rejectionReason(head: RequestHead): string | undefined {
+    const host = getHeader(head, 'host') ?? '';
     const name = host.replace(/:\d*$/, '');
     if (!this.options.needsLogin && !isLoopback(name))
       return `the board is open to this machine only, and answers to localhost, not to ${JSON.stringify(name)}`;
     if (head.method === 'GET' || head.method === 'HEAD') return undefined;
-    const origin = one(head, 'origin');
+    const origin = getHeader(head, 'origin');
     if (origin !== `http://${host}` && origin !== `https://${host}`)
       return 'the request comes from another site';
-    const { token } = this.of(head) ?? this.anonymous;
-    return one(head, TOKEN_HEADER) === token ? undefined : 'the page is out of date: load it again';
+    const { token } = this.find(head) ?? this.anonymous;
+    return getHeader(head, TOKEN_HEADER) === token ? undefined : 'the page is out of date: load it again';
   }
 
   /** The request's session; undefined if the user has to log in first. */
-  of(head: RequestHead): Session | undefined {
+  find(head: RequestHead): Session | undefined {
     if (!this.options.needsLogin) return this.anonymous;
-    const id = this.idOf(head);
+    const id = this.sessionId(head);
     const session = this.sessions.get(id);
     if (session === undefined) return undefined;
     const nowMs = this.options.monotonicMs();
     this.sessions.delete(id);
-    if (nowMs - session.usedMs > IDLE_MS_MAX || !this.options.security.admits(session.metadata))
+    if (nowMs - session.lastUsedMs > IDLE_MS_MAX || !this.options.security.isAuthorized(session.metadata))
       return undefined;
-    session.usedMs = nowMs;
+    session.lastUsedMs = nowMs;
     this.sessions.set(id, session);
     return session;
   }
 
   view(head: RequestHead): SessionView {
     const { needsLogin } = this.options;
-    const session = this.of(head);
+    const session = this.find(head);
     return {
       needsLogin,
       isLoggedIn: session !== undefined,
       token: (session ?? this.anonymous).token,
-      trouble: needsLogin && this.isOpen() ? NO_TOKEN : '',
+      trouble: needsLogin && this.hasNoClusterToken() ? NO_TOKEN_MESSAGE : '',
     };
   }
 
   /** Returns the cookie to set; undefined if the token is wrong. */
   logIn(head: RequestHead, clusterToken: string): string | undefined {
-    const metadata = metadataOf(clusterToken);
-    if (metadata === undefined || this.isOpen() || !this.options.security.admits(metadata)) return undefined;
-    const id = this.options.secret();
-    this.sessions.set(id, { token: this.options.secret(), metadata, usedMs: this.options.monotonicMs() });
+    const metadata = tokenMetadata(clusterToken);
+    if (metadata === undefined || this.hasNoClusterToken() || !this.options.security.isAuthorized(metadata))
+      return undefined;
+    const id = this.options.generateSecret();
+    this.sessions.set(id, {
+      token: this.options.generateSecret(),
+      metadata,
+      lastUsedMs: this.options.monotonicMs(),
+    });
     if (this.sessions.size > SESSIONS_MAX) this.sessions.delete(this.sessions.keys().next().value!);
     return this.cookie(head, id);
   }
 
   logOut(head: RequestHead): string {
-    this.sessions.delete(this.idOf(head));
+    this.sessions.delete(this.sessionId(head));
     return `${this.cookie(head, '')}; Max-Age=0`;
   }
 
   /** True when the cluster has no token: every caller is admitted then, which only client certificates make safe. */
-  private isOpen(): boolean {
-    return this.options.security.admits(new Metadata());
+  private hasNoClusterToken(): boolean {
+    return this.options.security.isAuthorized(new Metadata());
   }
 
   private cookie(head: RequestHead, id: string): string {
@@ -122,8 +127,8 @@ export class Sessions {
     return `${isOverTls(head) ? '__Secure-' : ''}talus-board-${this.options.port()}`;
   }
 
-  private idOf(head: RequestHead): string {
-    const cookies = (one(head, 'cookie') ?? '').split(/; */);
+  private sessionId(head: RequestHead): string {
+    const cookies = (getHeader(head, 'cookie') ?? '').split(/; */);
     return cookies.find((cookie) => cookie.startsWith(`${this.cookieName(head)}=`))?.split('=')[1] ?? '';
   }
 }
@@ -132,13 +137,13 @@ function isOverTls({ socket }: RequestHead): boolean {
   return socket instanceof TLSSocket;
 }
 
-function one({ headers }: RequestHead, name: string): string | undefined {
+function getHeader({ headers }: RequestHead, name: string): string | undefined {
   const value = headers[name];
   return typeof value === 'string' ? value : undefined;
 }
 
 /** The token as gRPC metadata; undefined if it is empty or has characters that no token has. */
-function metadataOf(clusterToken: string): Metadata | undefined {
+function tokenMetadata(clusterToken: string): Metadata | undefined {
   if (!/^[\x21-\x7e]+$/.test(clusterToken)) return undefined;
   const metadata = new Metadata();
   metadata.set('authorization', `Bearer ${clusterToken}`);

@@ -9,29 +9,29 @@ import type { Env } from '../../runtime/env.js';
 import type { PmConfig } from '../config.js';
 import type { Leadership } from '../leadership.js';
 import type { Manager } from '../manager.js';
-import { type Calls, READ } from '../services/call-dispatcher.js';
+import { type CallDispatcher, READ } from '../services/call-dispatcher.js';
 import { AdminCalls } from './admin-calls.js';
-import { activityOf } from './current-activity.js';
-import { Board } from './dashboard.js';
-import { BoardHttp } from './http.js';
+import { buildActivity } from './current-activity.js';
+import { Dashboard } from './dashboard.js';
+import { DashboardHttp } from './http.js';
 import { Sessions } from './sessions.js';
 
-export interface SiteOptions {
+export interface DashboardSiteOptions {
   readonly config: Pick<PmConfig, 'host' | 'advertise' | 'tlsCertFile'>;
   readonly env: Env;
   readonly security: Security;
   readonly manager: Manager;
   readonly leadership: Leadership;
   /** The admin API: how its calls are served, their definition and their handlers. */
-  readonly calls: Calls;
+  readonly calls: CallDispatcher;
   readonly service: ServiceDefinition;
   readonly handlers: UntypedServiceImplementation;
   readonly tokenRequired: boolean;
 }
 
-export interface BoardSite {
-  readonly board: Board;
-  readonly http: BoardHttp;
+export interface DashboardSite {
+  readonly dashboard: Dashboard;
+  readonly http: DashboardHttp;
   /** The admin API's handlers, with the board's own calls added. */
   readonly handlers: UntypedServiceImplementation;
   /** The port that was bound; set before the first request. */
@@ -49,7 +49,7 @@ interface ViewResponse {
 
 const SECRET_BYTES = 24;
 
-export function boardSite(options: SiteOptions): BoardSite {
+export function createDashboardSite(options: DashboardSiteOptions): DashboardSite {
   const { config, env, security, manager, leadership, calls, service } = options;
   const host = (config.advertise ?? '').replace(/:\d+$/, '') || reachableHost(config.host);
   const url = (): string => `http://${hostPort(host, site.httpPort)}/board/`;
@@ -59,21 +59,32 @@ export function boardSite(options: SiteOptions): BoardSite {
     GetBoardView: calls.unary(
       'GetBoardView',
       READ,
-      ({ name, query }: ViewRequest): ViewResponse => ({ json: board.ownView(name, query) }),
+      ({ name, query }: ViewRequest): ViewResponse => ({ json: dashboard.localView(name, query) }),
     ),
     GetActivity: calls.unary('GetActivity', READ, ({ rowsMax }: { readonly rowsMax: number }) =>
-      activityOf(manager, board.history, { monotonicMs: env.monotonicMs() }, rowsMax),
+      buildActivity(manager, dashboard.history, { monotonicMs: env.monotonicMs() }, rowsMax),
     ),
   };
-  const board = new Board({ env, manager, leadership, admin: new AdminCalls(service, handlers), url });
+  const dashboard = new Dashboard({
+    env,
+    manager,
+    leadership,
+    admin: new AdminCalls(service, handlers),
+    url,
+  });
   const sessions = new Sessions({
     security,
     // Where gRPC asks for certificates, the token stands in for them: a browser shows none here.
     needsLogin: options.tokenRequired || config.tlsCertFile !== undefined,
     monotonicMs: () => env.monotonicMs(),
-    secret: () => randomBytes(SECRET_BYTES).toString('base64url'),
+    generateSecret: () => randomBytes(SECRET_BYTES).toString('base64url'),
     port: () => site.httpPort,
   });
-  const site: BoardSite = { board, http: new BoardHttp(board, sessions, env), handlers, httpPort: 0 };
+  const site: DashboardSite = {
+    dashboard,
+    http: new DashboardHttp(dashboard, sessions, env),
+    handlers,
+    httpPort: 0,
+  };
   return site;
 }

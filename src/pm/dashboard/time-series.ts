@@ -7,7 +7,7 @@ export const HOUR_MS = 3_600_000;
 export const STEP_MS = 5000;
 export const STEPS = HOUR_MS / STEP_MS;
 
-export class Series {
+export class TimeSeries {
   private readonly values: Float32Array;
   /** The latest step that was touched; those before it that weren't are 0. */
   private newest = 0;
@@ -17,17 +17,17 @@ export class Series {
   }
 
   add(step: number, value: number): void {
-    if (this.reach(step)) this.values[step % this.length]! += value;
+    if (this.advanceTo(step)) this.values[step % this.length]! += value;
   }
 
   set(step: number, value: number): void {
-    if (this.reach(step)) this.values[step % this.length] = value;
+    if (this.advanceTo(step)) this.values[step % this.length] = value;
   }
 
   /** 0 for steps that are forgotten or still to come. */
   at(step: number): number {
-    const isKept = step >= 0 && step <= this.newest && step > this.newest - this.length;
-    return isKept ? this.values[step % this.length]! : 0;
+    const isRetained = step >= 0 && step <= this.newest && step > this.newest - this.length;
+    return isRetained ? this.values[step % this.length]! : 0;
   }
 
   /** From `first` to before `end`. */
@@ -36,7 +36,7 @@ export class Series {
   }
 
   /** Advances the ring to `step`, zeroing the steps between. Returns false if the step is too old to be kept. */
-  private reach(step: number): boolean {
+  private advanceTo(step: number): boolean {
     if (step <= this.newest - this.length) return false;
     if (step - this.newest >= this.length) this.values.fill(0);
     else for (let next = this.newest + 1; next <= step; next++) this.values[next % this.length] = 0;
@@ -46,18 +46,18 @@ export class Series {
 }
 
 /** Divides the last `spanMs`, an hour at most, among the steps that it overlaps: returns each step with its fraction of the span. */
-export function partsOf(
+export function splitSpanIntoSteps(
   nowMs: number,
   spanMs: number,
   stepMs = STEP_MS,
-): readonly (readonly [step: number, part: number])[] {
+): readonly (readonly [step: number, fraction: number])[] {
   const span = Math.min(Math.max(spanMs, 1), HOUR_MS);
-  const beganMs = Math.max(0, nowMs - span);
+  const startMs = Math.max(0, nowMs - span);
   const last = Math.floor(nowMs / stepMs);
-  const parts: [number, number][] = [];
-  for (let step = Math.floor(beganMs / stepMs); step <= last; step++) {
-    const insideMs = Math.min(nowMs, (step + 1) * stepMs) - Math.max(beganMs, step * stepMs);
-    if (insideMs > 0) parts.push([step, insideMs / span]);
+  const fractions: [number, number][] = [];
+  for (let step = Math.floor(startMs / stepMs); step <= last; step++) {
+    const overlapMs = Math.min(nowMs, (step + 1) * stepMs) - Math.max(startMs, step * stepMs);
+    if (overlapMs > 0) fractions.push([step, overlapMs / span]);
   }
-  return parts;
+  return fractions;
 }

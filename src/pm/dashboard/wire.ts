@@ -14,7 +14,7 @@ export interface SessionView {
 }
 
 /** Sent instead of a view when this PM doesn't lead and can't get the view from the leading one. */
-export interface Elsewhere {
+export interface NotLeaderView {
   /** Address of the leading PM's board; empty: no PM is known to lead, or it can't be asked. */
   readonly leadingBoard: string;
   readonly leader: string;
@@ -26,14 +26,14 @@ export interface Overview {
   readonly clusterId: string;
   /** Worst first; empty: all is well. */
   readonly risks: readonly { readonly kind: string; readonly text: string }[];
-  readonly now: Present;
+  readonly now: ClusterLoad;
   readonly nodes: readonly NodeRow[];
   readonly tables: readonly TableRow[];
   readonly operations: readonly OperationRow[];
   readonly chart: Chart;
 }
 
-export interface Present {
+export interface ClusterLoad {
   readonly callsPerSecond: number;
   readonly failedPerSecond: number;
   /** Microseconds; 0: no calls. */
@@ -60,10 +60,10 @@ export interface NodeRow {
   readonly leads: number;
   readonly copies: number;
   /** Absent when the node has not reported lately. */
-  readonly now?: NodePresent;
+  readonly now?: NodeLoad;
 }
 
-export interface NodePresent {
+export interface NodeLoad {
   readonly callsPerSecond: number;
   /** Thousandths of the time for which its event loop was at work. */
   readonly busy: number;
@@ -124,14 +124,14 @@ export interface SlotsView {
 export interface SlotRow {
   /** The leader's node id; 0: there is none. */
   readonly leader: number;
-  readonly copies: readonly CopyRow[];
+  readonly copies: readonly ReplicaRow[];
   readonly keys: number;
   readonly bytes: number;
   /** Why the slot isn't split though it is overloaded, with a remedy. */
   readonly full?: string;
 }
 
-export interface CopyRow {
+export interface ReplicaRow {
   readonly nodeId: number;
   /** `coming` and `leaving`: its members are being changed. `missing`: its node is down. */
   readonly state: 'here' | 'coming' | 'leaving' | 'missing' | 'damaged' | 'unreachable' | 'lagging';
@@ -176,7 +176,7 @@ export interface SlowRow {
 }
 
 /** The body of every refusal. */
-export interface Refusal {
+export interface ErrorResponse {
   readonly error: string;
 }
 

@@ -8,25 +8,28 @@
  * Planners do not use this view, because they can only act through nodes that have a session. Create a new one for each request.
  */
 import { isUnreachable, type NodeHealth, type UnreachablePeer } from '../../cluster/node-health.js';
-import type { DamagedMember, ReplicaReport } from '../../cluster/topology.js';
-import { ALIVE_MS, type LeaderView, type NodeRegistry } from '../nodes/registry.js';
-import type { CopiesView } from '../replicas/quorum.js';
+import type { CorruptMember, ReplicaReport } from '../../cluster/topology.js';
+import { type LeaderView, LIVENESS_TIMEOUT_MS, type NodeRegistry } from '../nodes/registry.js';
+import type { ReplicasView } from '../replicas/quorum.js';
 
-export class HealthView implements CopiesView {
+export class HealthView implements ReplicasView {
   /** The observations of the nodes that have a session. Nodes of earlier versions send none. */
   readonly observations = new Map<number, NodeHealth>();
   /** For each node, the observers that do not reach it. */
-  private readonly missedBy = new Map<number, Map<number, UnreachablePeer>>();
+  private readonly unreachableFrom = new Map<number, Map<number, UnreachablePeer>>();
   /** Keyed by leader, group and follower. */
   private readonly lags = new Map<string, number>();
 
   constructor(private readonly registry: NodeRegistry) {
     for (const { nodeId } of registry.sessions()) {
-      const health = registry.isHeard(nodeId) ? registry.healthOf(nodeId) : undefined;
+      const health = registry.hasReportedInSession(nodeId) ? registry.healthOf(nodeId) : undefined;
       if (health === undefined) continue;
       this.observations.set(nodeId, health);
       for (const peer of health.unreachablePeers)
-        this.missedBy.set(peer.nodeId, (this.missedBy.get(peer.nodeId) ?? new Map()).set(nodeId, peer));
+        this.unreachableFrom.set(
+          peer.nodeId,
+          (this.unreachableFrom.get(peer.nodeId) ?? new Map()).set(nodeId, peer),
+        );
       for (const follower of health.laggingFollowers)
         this.lags.set(`${nodeId}/${follower.groupId}/${follower.nodeId}`, follower.lagMs);
     }
@@ -39,19 +42,19 @@ export class HealthView implements CopiesView {
 
   isDisconnected(nodeId: number): boolean {
     // Right after a crash, the peers' last reports still say that they reach the node.
-    if (this.registry.silentForMs(nodeId) <= ALIVE_MS) return false;
-    return (this.missedBy.get(nodeId)?.size ?? 0) < this.observations.size;
+    if (this.registry.silentForMs(nodeId) <= LIVENESS_TIMEOUT_MS) return false;
+    return (this.unreachableFrom.get(nodeId)?.size ?? 0) < this.observations.size;
   }
 
   /** What `observer` reports about `peer`, if it has been unable to reach it for longer than a reconnection takes. */
   failedLink(observer: number, peer: number): UnreachablePeer | undefined {
-    const link = this.missedBy.get(peer)?.get(observer);
+    const link = this.unreachableFrom.get(peer)?.get(observer);
     return link !== undefined && isUnreachable(link) ? link : undefined;
   }
 
   /** Whether either node cannot reach the other. Raft needs both directions. */
-  arePartitioned(one: number, other: number): boolean {
-    return (this.failedLink(one, other) ?? this.failedLink(other, one)) !== undefined;
+  arePartitioned(a: number, b: number): boolean {
+    return (this.failedLink(a, b) ?? this.failedLink(b, a)) !== undefined;
   }
 
   /** The lag of a lagging follower; 0 for one that keeps up. */
@@ -61,27 +64,27 @@ export class HealthView implements CopiesView {
   }
 
   leaderOf(groupId: number): LeaderView | undefined {
-    return this.registry.leaderOf(groupId) ?? this.disconnectedLeaderOf(groupId);
+    return this.registry.leaderOf(groupId) ?? this.findDisconnectedLeader(groupId);
   }
 
   replicaOf(nodeId: number, groupId: number): ReplicaReport | undefined {
     return this.registry.replicaOf(nodeId, groupId);
   }
 
-  damageOf(nodeId: number, groupId: number): DamagedMember | undefined {
-    return this.registry.damageOf(nodeId, groupId);
+  getCorruption(nodeId: number, groupId: number): CorruptMember | undefined {
+    return this.registry.getCorruption(nodeId, groupId);
   }
 
-  holdersOf(groupId: number): readonly number[] {
-    return this.registry.holdersOf(groupId);
+  nodesWithReplica(groupId: number): readonly number[] {
+    return this.registry.nodesWithReplica(groupId);
   }
 
   /** A disconnected leader is known from its followers, whose report stands in for its own. If all are disconnected, their last reports count. */
-  private disconnectedLeaderOf(groupId: number): LeaderView | undefined {
-    const holders = this.holdersOf(groupId);
+  private findDisconnectedLeader(groupId: number): LeaderView | undefined {
+    const holders = this.nodesWithReplica(groupId);
     const areAllDisconnected = holders.every((nodeId) => this.isDisconnected(nodeId));
     for (const witness of holders) {
-      if (!areAllDisconnected && !this.registry.isHeard(witness)) continue;
+      if (!areAllDisconnected && !this.registry.hasReportedInSession(witness)) continue;
       const report = this.replicaOf(witness, groupId)!;
       const nodeId = report.leaderNodeId;
       if (nodeId !== 0 && this.isDisconnected(nodeId) && !this.arePartitioned(witness, nodeId))

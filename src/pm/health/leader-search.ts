@@ -13,24 +13,24 @@ import { type Env, every, type Timer } from '../../runtime/env.js';
 import type { Leadership } from '../leadership.js';
 import type { State } from '../model.js';
 
-const SEARCH_EVERY_MS = 2000;
-const ASK_TIMEOUT_MS = 3000;
+const SEARCH_INTERVAL_MS = 2000;
+const QUERY_TIMEOUT_MS = 3000;
 
-export interface LeaderSearchParts {
+export interface LeaderSearchDeps {
   readonly env: Pick<Env, 'after'>;
-  readonly leadership: Pick<Leadership, 'knowsLeader' | 'setFoundLeader'>;
+  readonly leadership: Pick<Leadership, 'knowsLeader' | 'setDiscoveredLeader'>;
   readonly catalog: { readonly state: State | undefined };
   /** Asks the manager at an address. It forwards the call to the leading one, if it knows one. */
-  ask(address: string): Promise<Pick<AdminCluster, 'clusterId' | 'leaderAddress'>>;
+  queryLeader(address: string): Promise<Pick<AdminCluster, 'clusterId' | 'leaderAddress'>>;
 }
 
 export class LeaderSearch {
   private readonly timer: Timer;
-  private isAsking = false;
+  private isSearching = false;
   private isClosed = false;
 
-  constructor(private readonly parts: LeaderSearchParts) {
-    this.timer = every(parts.env, SEARCH_EVERY_MS, () => void this.search());
+  constructor(private readonly deps: LeaderSearchDeps) {
+    this.timer = every(deps.env, SEARCH_INTERVAL_MS, () => void this.search());
   }
 
   close(): void {
@@ -39,31 +39,31 @@ export class LeaderSearch {
   }
 
   private async search(): Promise<void> {
-    const { leadership, catalog } = this.parts;
+    const { leadership, catalog } = this.deps;
     const { state } = catalog;
-    if (this.isAsking || leadership.knowsLeader || state === undefined) return;
+    if (this.isSearching || leadership.knowsLeader || state === undefined) return;
     const members = state.tables.find(isManagerTable)?.groups.flatMap(desiredNodeIds) ?? [];
     const addresses = managerAddresses(state.nodes.filter(({ nodeId }) => members.includes(nodeId)));
-    this.isAsking = true;
-    const answers = await Promise.all(
-      addresses.map((address) => this.parts.ask(address).catch(() => undefined)),
+    this.isSearching = true;
+    const replies = await Promise.all(
+      addresses.map((address) => this.deps.queryLeader(address).catch(() => undefined)),
     );
-    this.isAsking = false;
-    const found = answers.find(
-      (answer) => answer?.leaderAddress && answer.clusterId === state.cluster.clusterId,
+    this.isSearching = false;
+    const found = replies.find(
+      (reply) => reply?.leaderAddress && reply.clusterId === state.cluster.clusterId,
     );
-    if (!this.isClosed) leadership.setFoundLeader(found?.leaderAddress);
+    if (!this.isClosed) leadership.setDiscoveredLeader(found?.leaderAddress);
   }
 }
 
-export async function askForLeader(
+export async function queryPmLeader(
   address: string,
   security: CallerSecurity,
   env: Env,
 ): Promise<AdminCluster> {
   const client = new GrpcClient(adminService(), address, security);
   try {
-    return await client.unary('GetCluster', { slotsMax: 1 }, env.wallMs() + ASK_TIMEOUT_MS);
+    return await client.unary('GetCluster', { slotsMax: 1 }, env.wallMs() + QUERY_TIMEOUT_MS);
   } finally {
     client.close();
   }

@@ -7,7 +7,7 @@ import { hostPort } from '../../rpc/security/credentials.js';
 import type { HealthView } from './health-view.js';
 import type { Risk } from './risks.js';
 
-const NODES_NAMED_MAX = 8;
+const LISTED_NODES_MAX = 8;
 
 export interface FailedLink {
   readonly from: NodeInfo;
@@ -48,7 +48,7 @@ export function networkRisks(nodes: readonly NodeInfo[], view: HealthView): read
   );
   const disconnected = nodes.filter(({ nodeId }) => view.isDisconnected(nodeId));
   if (disconnected.length === 0) return risks;
-  const text = `${list(disconnected.map(label))}: running, but without a session with the placement manager; check the network path to its port`;
+  const text = `${formatList(disconnected.map(label))}: running, but without a session with the placement manager; check the network path to its port`;
   return [...risks, { kind: 'disconnected', text }];
 }
 
@@ -69,20 +69,20 @@ function groupBySources(links: readonly FailedLink[]): { sources: NodeInfo[]; ta
 }
 
 function describe(kind: FailedLink['kind'], sources: NodeInfo[], targets: NodeInfo[]): string {
-  const from = list(sources.map(label));
-  if (kind === 'silent') return `no heartbeats from ${list(targets.map(label))} arrive at ${from}`;
+  const from = formatList(sources.map(label));
+  if (kind === 'silent') return `no heartbeats from ${formatList(targets.map(label))} arrive at ${from}`;
   const addresses = targets.map((node) => {
     const port = kind === 'peer-port' ? node.peerPort : (node.managerPort ?? 0);
     return `${label(node)} at ${hostPort(node.host, port)}`;
   });
-  return `${from} cannot connect to the ${kind.replace('-', ' ')} of ${list(addresses)}`;
+  return `${from} cannot connect to the ${kind.replace('-', ' ')} of ${formatList(addresses)}`;
 }
 
 function label({ name, nodeId }: NodeInfo): string {
   return `${name} (${nodeId})`;
 }
 
-function list(items: readonly string[]): string {
-  const more = items.length - NODES_NAMED_MAX;
-  return `${items.slice(0, NODES_NAMED_MAX).join(', ')}${more > 0 ? ` and ${more} more` : ''}`;
+function formatList(items: readonly string[]): string {
+  const more = items.length - LISTED_NODES_MAX;
+  return `${items.slice(0, LISTED_NODES_MAX).join(', ')}${more > 0 ? ` and ${more} more` : ''}`;
 }

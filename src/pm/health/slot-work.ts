@@ -2,11 +2,11 @@
  * Lists the unfinished work on slots, requested or automatic: splits, merges, membership changes and rebuilds of damaged replicas. It is derived
  * from the metadata and the nodes' reports, so it also covers work that no node has picked up.
  */
-import { desiredMembers, hasMember, isAsDesired } from '../../cluster/group-members.js';
+import { desiredMembers, hasMember, matchesDesiredMembers } from '../../cluster/group-members.js';
 import type { GroupInfo, TableInfo } from '../../cluster/topology.js';
 import { maxOf } from '../../util/lists.js';
 import type { State } from '../model.js';
-import type { CopiesView } from '../replicas/quorum.js';
+import type { ReplicasView } from '../replicas/quorum.js';
 
 export interface SlotWork {
   readonly kind: 'split' | 'merge' | 'membership change' | 'rebuild';
@@ -22,17 +22,17 @@ export interface SlotWork {
   readonly nodeIds: readonly number[];
 }
 
-export function unfinishedWork({ tables }: State, view: CopiesView): readonly SlotWork[] {
+export function unfinishedWork({ tables }: State, view: ReplicasView): readonly SlotWork[] {
   return tables.flatMap((table) => {
-    const cuts = new Map(table.cuts?.map((cut) => [cut.groupId, cut]));
+    const splits = new Map(table.cuts?.map((split) => [split.groupId, split]));
     const merges = new Map(table.merges?.map((merge) => [merge.groupId, merge]));
     return table.groups.flatMap((group, slot) => {
       const { groupId } = group;
-      const [cut, merge, members] = [cuts.get(groupId), merges.get(groupId), memberWork(group, view)];
-      if (cut === undefined && merge === undefined && members === undefined) return [];
+      const [split, merge, members] = [splits.get(groupId), merges.get(groupId), membershipWork(group, view)];
+      if (split === undefined && merge === undefined && members === undefined) return [];
       const base = { table, slot, groupIds: [groupId], backlog: 0, nodeIds: [] };
       const work: SlotWork[] = members === undefined ? [] : [{ ...base, ...members }];
-      if (cut !== undefined) work.push({ ...base, kind: 'split', stage: `${cut.sisterId}` });
+      if (split !== undefined) work.push({ ...base, kind: 'split', stage: `${split.sisterId}` });
       if (merge !== undefined)
         work.push({ ...base, kind: 'merge', groupIds: [groupId, merge.guestId], stage: `${merge.guestId}` });
       return work;
@@ -40,19 +40,19 @@ export function unfinishedWork({ tables }: State, view: CopiesView): readonly Sl
   });
 }
 
-function memberWork(
+function membershipWork(
   group: GroupInfo,
-  view: CopiesView,
+  view: ReplicasView,
 ): Pick<SlotWork, 'kind' | 'stage' | 'backlog' | 'nodeIds'> | undefined {
   const { groupId } = group;
   const desired = desiredMembers(group);
-  const isDamaged = desired.some(({ nodeId }) => view.damageOf(nodeId, groupId) && view.isAlive(nodeId));
-  const kind = isDamaged ? 'rebuild' : 'membership change';
+  const isCorrupt = desired.some(({ nodeId }) => view.getCorruption(nodeId, groupId) && view.isAlive(nodeId));
+  const kind = isCorrupt ? 'rebuild' : 'membership change';
   const leader = view.leaderOf(groupId);
   const configuration = leader?.report.configuration;
   if (leader === undefined || configuration === undefined)
     return { kind, stage: undefined, backlog: 0, nodeIds: [] };
-  if (!isDamaged && isAsDesired(group, configuration)) return undefined;
+  if (!isCorrupt && matchesDesiredMembers(group, configuration)) return undefined;
   const joining = desired.filter((member) => !hasMember(configuration.voters, member));
   const backlogs = joining.map(
     ({ nodeId }) => leader.report.commitIndex - (view.replicaOf(nodeId, groupId)?.lastIndex ?? 0),

@@ -7,8 +7,8 @@
  * on its nodes does. An operator's request progresses when the work on its slots does.
  */
 import { maxOf } from '../../util/lists.js';
-import { groupsOf, type State } from '../model.js';
-import { isOfSlots, isRunning, type Operation } from '../operations/operation.js';
+import { allGroups, type State } from '../model.js';
+import { isRunning, isSplitOrMergeOperation, type Operation } from '../operations/operation.js';
 import { operationView } from '../operations/views.js';
 import type { HealthView } from './health-view.js';
 import type { Risk } from './risks.js';
@@ -16,22 +16,22 @@ import { type SlotWork, unfinishedWork } from './slot-work.js';
 
 export const STALLED_AFTER_MS = 60_000;
 /** The limit for splits and merges is shorter, because clients may be waiting for them. */
-export const RESHAPE_STALLED_AFTER_MS = 30_000;
+export const SPLIT_MERGE_STALLED_AFTER_MS = 30_000;
 /** A leader counts the keys before it splits a slot, and reports no progress meanwhile. It is assumed to count at least this fast. */
 const KEYS_COUNTED_PER_MS = 10;
 /** How long the furthest point of a snapshot is remembered after its last attempt. */
-const SNAPSHOT_REMEMBERED_MS = 2 * STALLED_AFTER_MS;
+const SNAPSHOT_PROGRESS_TTL_MS = 2 * STALLED_AFTER_MS;
 /** Stalled operations that are listed one by one. */
 const LISTED_MAX = 16;
 
 interface TrackedWork {
   readonly work: SlotWork;
-  readonly leastBacklog: number;
+  readonly minBacklog: number;
   readonly progressMs: number;
 }
 
 interface Stall {
-  readonly what: string;
+  readonly description: string;
   readonly forMs: number;
 }
 
@@ -51,7 +51,9 @@ export class StalledOperations {
   risks(): readonly Risk[] {
     const texts = this.stalls
       .slice(0, LISTED_MAX)
-      .map(({ what, forMs }) => `${what} has made no progress for ${Math.floor(forMs / 1000)} s`);
+      .map(
+        ({ description, forMs }) => `${description} has made no progress for ${Math.floor(forMs / 1000)} s`,
+      );
     if (this.count > LISTED_MAX) texts.push(`${this.count - LISTED_MAX} more operations make no progress`);
     return texts.map((text) => ({ kind: 'stalled', text }));
   }
@@ -67,8 +69,10 @@ export class StalledOperations {
     this.observeWork(unfinishedWork(state, view), nowMs);
     const progress = this.progressOfWork();
     const stalls = [...progress].flatMap(([work, progressMs]) => {
-      const what = `table ${work.table.name}, slot ${work.slot}: the ${work.kind}`;
-      return nowMs - progressMs >= limitMs(work, view) ? [{ what, forMs: nowMs - progressMs }] : [];
+      const description = `table ${work.table.name}, slot ${work.slot}: the ${work.kind}`;
+      return nowMs - progressMs >= stallLimitMs(work, view)
+        ? [{ description, forMs: nowMs - progressMs }]
+        : [];
     });
     this.stalls = [...this.observeRequests(state, progress, view, nowMs), ...stalls];
     if (this.tracked.size === 0) this.nodeProgressMs.clear();
@@ -83,14 +87,14 @@ export class StalledOperations {
         if (bytes > furthest) this.nodesProgressed([nodeId, view.leaderOf(groupId)?.nodeId ?? nodeId], nowMs);
       }
     for (const [key, { seenMs }] of this.snapshots)
-      if (nowMs - seenMs > SNAPSHOT_REMEMBERED_MS) this.snapshots.delete(key);
+      if (nowMs - seenMs > SNAPSHOT_PROGRESS_TTL_MS) this.snapshots.delete(key);
   }
 
   private observeWork(unfinished: readonly SlotWork[], nowMs: number): void {
     const previous = this.tracked;
     this.tracked = new Map();
     for (const work of unfinished) {
-      const key = `${isReshape(work) ? work.kind : 'members'}/${work.groupIds[0]}`;
+      const key = `${isSplitOrMerge(work) ? work.kind : 'members'}/${work.groupIds[0]}`;
       const before = previous.get(key);
       previous.delete(key);
       const tracked = this.advance(before, work, nowMs);
@@ -103,9 +107,9 @@ export class StalledOperations {
     // An election is not progress, and a slot without a leader is not work: it is a risk of its own.
     if (work.stage === undefined) return before;
     const isSameStage = before !== undefined && before.work.stage === work.stage;
-    if (isSameStage && work.backlog >= before.leastBacklog) return { ...before, work };
+    if (isSameStage && work.backlog >= before.minBacklog) return { ...before, work };
     if (before !== undefined) this.nodesProgressed(work.nodeIds, nowMs);
-    return { work, leastBacklog: work.backlog, progressMs: nowMs };
+    return { work, minBacklog: work.backlog, progressMs: nowMs };
   }
 
   private nodesProgressed(nodeIds: readonly number[], nowMs: number): void {
@@ -117,18 +121,18 @@ export class StalledOperations {
     const progress = new Map<SlotWork, number>();
     const membersProgressMs = new Map<number, number>();
     for (const { work, progressMs } of this.tracked.values()) {
-      if (isReshape(work)) continue;
-      const ofNodes = work.nodeIds.map((nodeId) => this.nodeProgressMs.get(nodeId) ?? progressMs);
-      const latestMs = Math.max(progressMs, maxOf(ofNodes, progressMs));
+      if (isSplitOrMerge(work)) continue;
+      const nodeTimesMs = work.nodeIds.map((nodeId) => this.nodeProgressMs.get(nodeId) ?? progressMs);
+      const latestMs = Math.max(progressMs, maxOf(nodeTimesMs, progressMs));
       progress.set(work, latestMs);
       membersProgressMs.set(work.groupIds[0]!, latestMs);
     }
     // Splits and merges wait for the membership changes of their groups.
     for (const [key, tracked] of this.tracked) {
       const { work, progressMs } = tracked;
-      if (!isReshape(work)) continue;
-      const ofMembers = work.groupIds.map((groupId) => membersProgressMs.get(groupId) ?? progressMs);
-      const latestMs = Math.max(progressMs, maxOf(ofMembers, progressMs));
+      if (!isSplitOrMerge(work)) continue;
+      const membershipTimesMs = work.groupIds.map((groupId) => membersProgressMs.get(groupId) ?? progressMs);
+      const latestMs = Math.max(progressMs, maxOf(membershipTimesMs, progressMs));
       this.tracked.set(key, { ...tracked, progressMs: latestMs });
       progress.set(work, latestMs);
     }
@@ -144,43 +148,43 @@ export class StalledOperations {
     const previous = this.requests;
     this.requests = new Map();
     return state.operations.filter(isRunning).flatMap((operation) => {
-      const stage = stageOf(operation, state);
+      const stage = operationStage(operation, state);
       const before = previous.get(operation.id);
       let progressMs = before?.stage === stage ? before.progressMs : nowMs;
       let allowedMs = STALLED_AFTER_MS;
       for (const [work, workProgressMs] of progress) {
         if (!isPartOf(work, operation)) continue;
         progressMs = Math.max(progressMs, workProgressMs);
-        allowedMs = Math.max(allowedMs, limitMs(work, view));
+        allowedMs = Math.max(allowedMs, stallLimitMs(work, view));
       }
       this.requests.set(operation.id, { stage, progressMs });
       if (nowMs - progressMs < allowedMs) return [];
       const { text } = operationView(state, operation, { copies: 0, keys: 0, bytes: 0 });
-      return [{ what: `operation ${operation.id} (${text})`, forMs: nowMs - progressMs }];
+      return [{ description: `operation ${operation.id} (${text})`, forMs: nowMs - progressMs }];
     });
   }
 }
 
-function isReshape({ kind }: SlotWork): boolean {
+function isSplitOrMerge({ kind }: SlotWork): boolean {
   return kind === 'split' || kind === 'merge';
 }
 
-function limitMs(work: SlotWork, view: HealthView): number {
-  if (!isReshape(work)) return STALLED_AFTER_MS;
+function stallLimitMs(work: SlotWork, view: HealthView): number {
+  if (!isSplitOrMerge(work)) return STALLED_AFTER_MS;
   const keys = work.kind === 'split' ? (view.leaderOf(work.groupIds[0]!)?.report.keys ?? 0) : 0;
-  return RESHAPE_STALLED_AFTER_MS + keys / KEYS_COUNTED_PER_MS;
+  return SPLIT_MERGE_STALLED_AFTER_MS + keys / KEYS_COUNTED_PER_MS;
 }
 
 function isPartOf(work: SlotWork, { kind, groupId, tableId }: Operation): boolean {
   if (groupId !== undefined) return work.groupIds.includes(groupId);
-  return kind === 'slots' ? work.table.tableId === tableId : !isReshape(work);
+  return kind === 'slots' ? work.table.tableId === tableId : !isSplitOrMerge(work);
 }
 
 /** A number that changes with each step of a request, also if the step's work is over before the next observation. */
-function stageOf(operation: Operation, state: State): number {
-  if (isOfSlots(operation))
+function operationStage(operation: Operation, state: State): number {
+  if (isSplitOrMergeOperation(operation))
     return state.tables.find(({ tableId }) => tableId === operation.tableId)?.slots ?? 0;
-  return groupsOf(state)
+  return allGroups(state)
     .filter(({ groupId }) => groupId === (operation.groupId ?? groupId))
     .reduce((sum, { nextIncarnation = 1 }) => sum + nextIncarnation - 1, 0);
 }

@@ -6,21 +6,28 @@ import { dirname, resolve } from 'node:path';
 import type { NodeInfo } from '../../cluster/topology.js';
 import type { AdminClientOptions } from '../../rpc/admin/admin-client.js';
 import { MoveClient, type Settings } from '../../rpc/admin/move-client.js';
-import { callFailure } from '../../rpc/grpc/grpc-client.js';
+import { grpcErrorMessage } from '../../rpc/grpc/grpc-client.js';
 import { isWildcard, managerAddress } from '../../rpc/placement/manager-addresses.js';
 import { hostPort } from '../../rpc/security/credentials.js';
-import { beginManagerAt, topologyAt } from '../../rpc/services/topology-service.js';
-import { refuseLiveOwner } from '../../runtime/directory-lock.js';
+import { bootstrapManagerAt, fetchTopology } from '../../rpc/services/topology-service.js';
+import { rejectIfDirectoryLocked } from '../../runtime/directory-lock.js';
 import { type Env, silentLog } from '../../runtime/env.js';
-import { openProcessFolder } from '../../runtime/process.js';
+import { openProcessDirectory } from '../../runtime/process.js';
 import { systemEnv } from '../../runtime/system-env.js';
 import type { PmConfig } from '../config.js';
 import { type MetadataStore, StoreError } from '../store.js';
-import { embeddedFolder, openStore } from '../stores/open.js';
-import { settingsOf } from './service.js';
-import { type MoveOptions, moveToNodes, moveToPm, type NewPm, type Nodes, type Outcome } from './steps.js';
+import { embeddedDirectory, openStore } from '../stores/open.js';
+import { comparableSettings } from './service.js';
+import {
+  type DestinationNodes,
+  type DestinationPm,
+  type MigrationOutcome,
+  type MoveOptions,
+  moveToNodes,
+  moveToPm,
+} from './steps.js';
 
-export interface Report extends Outcome {
+export interface MigrationReport extends MigrationOutcome {
   /** Describes the new home to the operator. */
   readonly description: string;
   /** One line for each setting that differs between the old manager's configuration and the new one's. */
@@ -28,34 +35,34 @@ export interface Report extends Outcome {
 }
 
 /** What a dry run sees of a store that doesn't exist yet. */
-const NO_STORE: NewPm['store'] = {
+const EMPTY_STORE: DestinationPm['store'] = {
   list: async () => ({ revision: 0, records: [] }),
   txn: () => Promise.reject(new StoreError('a dry run writes nothing', true)),
 };
 
 /** Moves the metadata into the nodes. `old` says how to reach the present manager. */
-export function moveIntoNodes(old: AdminClientOptions, dryRun: boolean): Promise<Report> {
-  const { security, env } = old;
-  const managerOf = (node: NodeInfo) => ({ ...old, addresses: [managerAddress(node)!] });
-  const peerPortOf = ({ host, peerPort }: NodeInfo): string => hostPort(host, peerPort);
+export function moveIntoNodes(source: AdminClientOptions, dryRun: boolean): Promise<MigrationReport> {
+  const { security, env } = source;
+  const clientOptionsFor = (node: NodeInfo) => ({ ...source, addresses: [managerAddress(node)!] });
+  const peerAddress = ({ host, peerPort }: NodeInfo): string => hostPort(host, peerPort);
   const settings = new Map<string, Settings>();
   const check = async (node: NodeInfo): Promise<void> => {
     try {
-      await topologyAt(peerPortOf(node), security, env);
-      settings.set(node.name, await using(managerOf(node), (client) => client.getSettings()));
+      await fetchTopology(peerAddress(node), security, env);
+      settings.set(node.name, await withClient(clientOptionsFor(node), (client) => client.getSettings()));
     } catch (error) {
-      const ports = `${peerPortOf(node)} and ${managerAddress(node)}`;
+      const ports = `${peerAddress(node)} and ${managerAddress(node)}`;
       throw new Error(
-        `nothing was changed: the command must reach ${node.name} at ${ports}: ${callFailure(error)}`,
+        `nothing was changed: the command must reach ${node.name} at ${ports}: ${grpcErrorMessage(error)}`,
       );
     }
   };
-  const nodes: Nodes = {
+  const nodes: DestinationNodes = {
     check: async (all) => void (await Promise.all(all.map(check))),
-    sendTopology: (node, topology) => beginManagerAt(peerPortOf(node), topology, security, env),
-    arrive: (node, records) => using(managerOf(node), (client) => client.arrive(records)),
+    sendTopology: (node, topology) => bootstrapManagerAt(peerAddress(node), topology, security, env),
+    arrive: (node, records) => withClient(clientOptionsFor(node), (client) => client.arrive(records)),
   };
-  return using(old, async (client) => {
+  return withClient(source, async (client) => {
     const before = await client.getSettings();
     const outcome = await moveToNodes(client, nodes, { env, dryRun });
     return { ...outcome, description: 'the nodes', differences: differences(before, settings) };
@@ -63,23 +70,27 @@ export function moveIntoNodes(old: AdminClientOptions, dryRun: boolean): Promise
 }
 
 /** Moves the metadata to the PM process that `config` describes. With embedded metadata this runs on that PM's machine, before it starts. */
-export function moveToProcess(old: AdminClientOptions, config: PmConfig, dryRun: boolean): Promise<Report> {
+export function moveToProcess(
+  source: AdminClientOptions,
+  config: PmConfig,
+  dryRun: boolean,
+): Promise<MigrationReport> {
   const { metadata, dataDir, host, port, advertise } = config;
   const address = advertise ?? (isWildcard(host) || port === 0 ? '' : hostPort(host, port));
   const isEmbedded = metadata === 'embedded';
   const description = `a PM process with ${isEmbedded ? `data-dir ${resolve(dataDir)}` : metadata}`;
-  return using(old, async (client) => {
+  return withClient(source, async (client) => {
     const before = await client.getSettings();
-    const report = async (store: NewPm['store'], options: MoveOptions): Promise<Report> => {
+    const report = async (store: DestinationPm['store'], options: MoveOptions): Promise<MigrationReport> => {
       const outcome = await moveToPm(client, { store, description, address }, options);
-      const after = new Map([['the new PM', settingsOf(config)]]);
+      const after = new Map([['the new PM', comparableSettings(config)]]);
       return { ...outcome, description, differences: differences(before, after) };
     };
     // Opening a store creates it. So the checks run without one first: a dry run or a refused move leaves no folder behind.
-    if (isEmbedded && !existsSync(embeddedFolder(config))) {
-      refuseUnwritable(dataDir);
-      await refuseLiveOwner(dataDir);
-      const checked = await report(NO_STORE, { env: old.env, dryRun: true });
+    if (isEmbedded && !existsSync(embeddedDirectory(config))) {
+      requireWritable(dataDir);
+      await rejectIfDirectoryLocked(dataDir);
+      const checked = await report(EMPTY_STORE, { env: source.env, dryRun: true });
       if (dryRun) return checked;
     }
     return withStore(config, (store, env) => report(store, { env, dryRun }));
@@ -92,22 +103,22 @@ async function withStore<T>(
 ): Promise<T> {
   // With etcd the folder isn't needed, and the old PM may still use it.
   const isEmbedded = config.metadata === 'embedded';
-  const folder = isEmbedded ? await openProcessFolder({ ...config, process: 'pm' }) : undefined;
-  const env = systemEnv(folder?.log ?? silentLog);
+  const directory = isEmbedded ? await openProcessDirectory({ ...config, process: 'pm' }) : undefined;
+  const env = systemEnv(directory?.log ?? silentLog);
   try {
     const store = await openStore(config, env);
     return await use(store, env)
       .catch((error: unknown) => {
-        throw error instanceof StoreError ? new Error(store.trouble ?? error.message) : error;
+        throw error instanceof StoreError ? new Error(store.unavailableReason ?? error.message) : error;
       })
       .finally(() => store.close());
   } finally {
-    await folder?.close();
+    await directory?.close();
   }
 }
 
 /** Throws if the folder can't be written or, where it doesn't exist, can't be created. */
-function refuseUnwritable(dataDir: string): void {
+function requireWritable(dataDir: string): void {
   let nearest = resolve(dataDir);
   while (!existsSync(nearest)) nearest = dirname(nearest);
   try {
@@ -118,7 +129,10 @@ function refuseUnwritable(dataDir: string): void {
   }
 }
 
-async function using<T>(options: AdminClientOptions, use: (client: MoveClient) => Promise<T>): Promise<T> {
+async function withClient<T>(
+  options: AdminClientOptions,
+  use: (client: MoveClient) => Promise<T>,
+): Promise<T> {
   const client = new MoveClient(options);
   try {
     return await use(client);
@@ -129,13 +143,13 @@ async function using<T>(options: AdminClientOptions, use: (client: MoveClient) =
 
 /** `after`: the settings of each new manager, by its name. */
 export function differences(before: Settings, after: ReadonlyMap<string, Settings>): readonly string[] {
-  const shown = (value: string | undefined): string => value || 'not set';
+  const display = (value: string | undefined): string => value || 'not set';
   return Object.entries(before).flatMap(([key, value]) => {
     const others = [...after].filter(([, settings]) => settings[key] !== value);
     const values = [...new Set(others.map(([, settings]) => settings[key]))];
     return values.map((other) => {
       const names = others.filter(([, settings]) => settings[key] === other).map(([name]) => name);
-      return `${key}: ${shown(value)} until now, ${shown(other)} on ${names.sort().join(', ')}`;
+      return `${key}: ${display(value)} until now, ${display(other)} on ${names.sort().join(', ')}`;
     });
   });
 }

@@ -6,19 +6,19 @@ import { isManagerTable } from '../../cluster/manager-table.js';
 import type { LeaveRequest, Records } from '../../rpc/admin/move-client.js';
 import type { Catalog } from '../catalog.js';
 import { PmError } from '../errors.js';
-import { decodeState, type State, stateWrites } from '../model.js';
-import type { NewestMetadata } from '../stale-metadata-guard.js';
+import { decodeState, encodeState, type State } from '../model.js';
+import type { StaleMetadataGuard } from '../stale-metadata-guard.js';
 import { type MetadataStore, StoreError } from '../store.js';
 import type { PlacementView } from '../tables.js';
-import { fill } from './destination.js';
-import { departureToNodes, departureToPm } from './finalize-source.js';
+import { fillDestination } from './destination.js';
+import { finalizeSourceForNodes, finalizeSourceForPm } from './finalize-source.js';
 
-export class Home {
+export class MetadataMigration {
   constructor(
     private readonly store: MetadataStore,
     private readonly catalog: Catalog,
-    private readonly metadata: Pick<NewestMetadata, 'check'>,
-    private readonly viewOf: (state: State) => PlacementView,
+    private readonly metadataGuard: Pick<StaleMetadataGuard, 'check'>,
+    private readonly placementView: (state: State) => PlacementView,
   ) {}
 
   /**
@@ -26,38 +26,45 @@ export class Home {
    * asked for and the metadata is there already.
    */
   async leave({ toPm, dryRun }: LeaveRequest): Promise<Records> {
-    const { stored } = this.catalog;
-    if (stored?.cluster.move?.kind === 'left') return recordsOf(stored);
+    const { storedState } = this.catalog;
+    if (storedState?.cluster.move?.kind === 'left') return stateToRecords(storedState);
     if (toPm?.moveId === '') throw new PmError('INVALID_ARGUMENT', 'move_id: expected that of the new home');
-    await this.metadata.check();
+    await this.metadataGuard.check();
     const after = await this.catalog.commit((state) => {
-      const change = toPm === null ? departureToNodes(state, this.viewOf(state)) : departureToPm(state, toPm);
+      const change =
+        toPm === null
+          ? finalizeSourceForNodes(state, this.placementView(state))
+          : finalizeSourceForPm(state, toPm);
       return dryRun ? undefined : change;
     });
-    return recordsOf(after);
+    return stateToRecords(after);
   }
 
   async arrive(records: Records): Promise<void> {
-    const left = stateOf(records);
-    if (left.cluster.move?.kind !== 'left')
+    const sourceState = recordsToState(records);
+    if (sourceState.cluster.move?.kind !== 'left')
       throw new PmError('INVALID_ARGUMENT', 'records: expected metadata that has left its home');
     const { state } = this.catalog;
-    if (state !== undefined && state.cluster.epoch > left.cluster.epoch && !state.tables.some(isManagerTable))
+    if (
+      state !== undefined &&
+      state.cluster.epoch > sourceState.cluster.epoch &&
+      !state.tables.some(isManagerTable)
+    )
       throw new PmError('FAILED_PRECONDITION', 'the metadata has left the nodes again: ask its present PM');
-    await fill(this.store, left).catch((error: unknown) => {
+    await fillDestination(this.store, sourceState).catch((error: unknown) => {
       throw error instanceof StoreError ? new PmError('UNAVAILABLE', error.message) : error;
     });
   }
 }
 
-export function recordsOf(state: State): Records {
-  const records = stateWrites(state).flatMap((write) =>
+export function stateToRecords(state: State): Records {
+  const records = encodeState(state).flatMap((write) =>
     write.kind === 'put' ? [{ key: write.key, value: write.value }] : [],
   );
   return { records };
 }
 
-export function stateOf({ records }: Records): State {
+export function recordsToState({ records }: Records): State {
   const state = decodeState(records.map((record) => ({ ...record, revision: 0 })));
   if (state === undefined) throw new PmError('INVALID_ARGUMENT', "records: expected the cluster's record");
   return state;

@@ -9,7 +9,7 @@
  */
 import { PmError } from '../errors.js';
 
-export interface Left {
+export interface SourceFinalized {
   readonly kind: 'left';
   readonly id: string;
   /** Describes the new home to the operator. */
@@ -18,26 +18,31 @@ export interface Left {
   readonly addresses: readonly string[];
 }
 
-export interface Awaited {
+export interface DestinationReserved {
   readonly kind: 'awaited';
   readonly id: string;
 }
 
-export type MoveMark = Left | Awaited;
+export type MigrationState = SourceFinalized | DestinationReserved;
 
 /** The id of a move into the nodes. It is unique: each such move creates a new slot, and no group id is used twice. */
-export function slotMoveId(groupId: number): string {
+export function slotMigrationId(groupId: number): string {
   return `slot-${groupId}`;
 }
 
-export function markText(mark: MoveMark): string {
-  if (mark.kind === 'awaited')
+export function describeMigration(migration: MigrationState): string {
+  if (migration.kind === 'awaited')
     return 'the metadata is on its way here: if talus pm move was interrupted, repeat it as it was';
-  const ask = mark.addresses.length === 0 ? 'ask there' : `ask there (--pm ${mark.addresses.join(',')})`;
-  return `the metadata has moved to ${mark.to}: ${ask}; if talus pm move was interrupted, repeat it as it was`;
+  const advice =
+    migration.addresses.length === 0 ? 'ask there' : `ask there (--pm ${migration.addresses.join(',')})`;
+  return `the metadata has moved to ${migration.to}: ${advice}; if talus pm move was interrupted, repeat it as it was`;
 }
 
 /** The code is UNAVAILABLE, because to a starting node FAILED_PRECONDITION means that its data folder is refused. Nodes then try the new home. */
-export function markError(mark: MoveMark): PmError {
-  return new PmError('UNAVAILABLE', markText(mark), mark.kind === 'left' ? mark.addresses[0] : undefined);
+export function migrationError(migration: MigrationState): PmError {
+  return new PmError(
+    'UNAVAILABLE',
+    describeMigration(migration),
+    migration.kind === 'left' ? migration.addresses[0] : undefined,
+  );
 }

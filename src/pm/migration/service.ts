@@ -6,51 +6,51 @@
 import type { UntypedServiceImplementation } from '@grpc/grpc-js';
 import { managerSettings } from '../../cluster/manager-settings.js';
 import type { LeaveRequest, Records, Settings } from '../../rpc/admin/move-client.js';
-import { kebab } from '../../runtime/config.js';
+import { toKebabCase } from '../../runtime/config.js';
 import type { PmConfig } from '../config.js';
 import { PmError } from '../errors.js';
-import { type Calls, OWN, WRITE } from '../services/call-dispatcher.js';
-import type { Home } from './manager-side.js';
+import { type CallDispatcher, LOCAL, WRITE } from '../services/call-dispatcher.js';
+import type { MetadataMigration } from './manager-side.js';
 
 type ManagerKey = keyof ReturnType<typeof managerSettings>;
 
 /** The manager's settings that a move compares. Those of the table `default` are left out: most matter only when it is made, and one is a secret. */
-export function settingsOf(config: Pick<PmConfig, ManagerKey>): Settings {
+export function comparableSettings(config: Pick<PmConfig, ManagerKey>): Settings {
   // Only the names of the settings are needed, so the argument's value doesn't matter.
   const keys = Object.keys(managerSettings({ replaceAfterSeconds: 0 })) as ManagerKey[];
-  const lasting = keys.filter((key) => !key.startsWith('defaultTable'));
-  return Object.fromEntries(lasting.map((key) => [kebab(key), String(config[key] ?? '')]));
+  const comparedKeys = keys.filter((key) => !key.startsWith('defaultTable'));
+  return Object.fromEntries(comparedKeys.map((key) => [toKebabCase(key), String(config[key] ?? '')]));
 }
 
-export interface HomeService {
-  readonly home: Home;
-  readonly calls: Calls;
+export interface MigrationServiceDeps {
+  readonly migration: MetadataMigration;
+  readonly calls: CallDispatcher;
   readonly settings: Settings;
   /** Set in a node's manager. Returns the address of the PM process that manages the cluster; undefined if none does. */
   readonly pmProcess?: (() => string | undefined) | undefined;
 }
 
-export function homeHandlers({
-  home,
+export function migrationHandlers({
+  migration,
   calls,
   settings,
   pmProcess,
-}: HomeService): UntypedServiceImplementation {
-  const leave = calls.unary('Leave', WRITE, (request: LeaveRequest) => home.leave(request));
+}: MigrationServiceDeps): UntypedServiceImplementation {
+  const leave = calls.unary('Leave', WRITE, (request: LeaveRequest) => migration.leave(request));
   // A node refuses `Leave` instead of forwarding it to the PM process. The move closes the node's stream to that process, after which the node no
   // longer knows its address: an interrupted move could not be repeated through the node.
-  const refuse = calls.unary<LeaveRequest, Records>('Leave', OWN, () => {
-    const why = `nothing was changed: a PM process manages this cluster, and must be named itself: --pm ${pmProcess?.()}`;
-    throw new PmError('FAILED_PRECONDITION', why);
+  const rejectLeave = calls.unary<LeaveRequest, Records>('Leave', LOCAL, () => {
+    const reason = `nothing was changed: a PM process manages this cluster, and must be named itself: --pm ${pmProcess?.()}`;
+    throw new PmError('FAILED_PRECONDITION', reason);
   });
-  const leaveOrRefuse: typeof leave = (call, callback) =>
-    (pmProcess?.() === undefined ? leave : refuse)(call, callback);
+  const leaveOrReject: typeof leave = (call, callback) =>
+    (pmProcess?.() === undefined ? leave : rejectLeave)(call, callback);
   return {
-    Leave: leaveOrRefuse,
+    Leave: leaveOrReject,
     Arrive: calls.unary('Arrive', WRITE, async (records: Records) => {
-      await home.arrive(records);
+      await migration.arrive(records);
       return {};
     }),
-    GetSettings: calls.unary('GetSettings', OWN, () => ({ settings })),
+    GetSettings: calls.unary('GetSettings', LOCAL, () => ({ settings })),
   };
 }

@@ -12,20 +12,28 @@ import type { NodeInfo, Topology } from '../../cluster/topology.js';
 import type { LeaveRequest, PmHome, Records } from '../../rpc/admin/move-client.js';
 import { type Env, pause } from '../../runtime/env.js';
 import { newId } from '../catalog.js';
-import { type State, topologyOf } from '../model.js';
+import { buildTopology, type State } from '../model.js';
 import type { MetadataStore } from '../store.js';
-import { arrivedState, awaitedId, fill, isSuccessor, readHome, refuseTaken, reserve } from './destination.js';
-import { recordsOf, stateOf } from './manager-side.js';
+import {
+  fillDestination,
+  isSuccessor,
+  migratedState,
+  readStore,
+  rejectIfStoreInUse,
+  reservationId,
+  reserveDestination,
+} from './destination.js';
+import { recordsToState, stateToRecords } from './manager-side.js';
 
-export interface OldHome {
+export interface MigrationSource {
   leave(request: LeaveRequest): Promise<Records>;
 }
 
-export interface NewPm extends Omit<PmHome, 'moveId'> {
+export interface DestinationPm extends Omit<PmHome, 'moveId'> {
   readonly store: Pick<MetadataStore, 'list' | 'txn'>;
 }
 
-export interface Nodes {
+export interface DestinationNodes {
   /** Rejects, before anything is changed, unless the two calls below can reach these nodes. */
   check(nodes: readonly NodeInfo[]): Promise<void>;
   /** Sends a node the topology that contains the manager's slot. Also rejects if the node has that topology already. */
@@ -38,81 +46,85 @@ export interface MoveOptions {
   readonly dryRun: boolean;
 }
 
-export interface Outcome {
+export interface MigrationOutcome {
   /** `possible`: a dry run found nothing in the way. `there`: the metadata was in the new home already. */
   readonly kind: 'moved' | 'possible' | 'there';
   readonly state: State;
 }
 
 /** How long `fillSlot` keeps trying: enough for many elections. */
-const ARRIVAL_MS = 60_000;
-const ASK_AGAIN_MS = 200;
+const FILL_TIMEOUT_MS = 60_000;
+const RETRY_MS = 200;
 
-export async function moveToPm(old: OldHome, pm: NewPm, { env, dryRun }: MoveOptions): Promise<Outcome> {
+export async function moveToPm(
+  source: MigrationSource,
+  pm: DestinationPm,
+  { env, dryRun }: MoveOptions,
+): Promise<MigrationOutcome> {
   const { store, description, address } = pm;
-  const leave = async (moveId: string, isDry: boolean): Promise<State> =>
-    stateOf(await old.leave({ toPm: { moveId, description, address }, dryRun: isDry }));
+  const leave = async (moveId: string, isDryRun: boolean): Promise<State> =>
+    recordsToState(await source.leave({ toPm: { moveId, description, address }, dryRun: isDryRun }));
   const freshId = newId(env);
   const before = await leave(freshId, true);
-  const found = await readHome(store);
-  if (isSuccessor(found.state, before)) return { kind: 'there', state: found.state! };
+  const destination = await readStore(store);
+  if (isSuccessor(destination.state, before)) return { kind: 'there', state: destination.state! };
   // Reuse the id of an earlier attempt: its Leave call may still be in flight.
-  const id = awaitedId(found.state, before) ?? freshId;
-  refuseOtherMove(before, ({ cluster }) => cluster.move?.id === id);
-  refuseTaken(found.state, before, description);
+  const id = reservationId(destination.state, before) ?? freshId;
+  rejectIfMovedElsewhere(before, ({ cluster }) => cluster.move?.id === id);
+  rejectIfStoreInUse(destination.state, before, description);
   if (dryRun) return { kind: 'possible', state: before };
-  if (id === freshId) await reserve(store, found, before.cluster.clusterId, id);
-  const left = await unfinished(leave(id, false));
-  refuseOtherMove(left, ({ cluster }) => cluster.move?.id === id);
-  await unfinished(fill(store, left));
-  return { kind: 'moved', state: arrivedState(left) };
+  if (id === freshId) await reserveDestination(store, destination, before.cluster.clusterId, id);
+  const finalized = await withRetryAdvice(leave(id, false));
+  rejectIfMovedElsewhere(finalized, ({ cluster }) => cluster.move?.id === id);
+  await withRetryAdvice(fillDestination(store, finalized));
+  return { kind: 'moved', state: migratedState(finalized) };
 }
 
 export async function moveToNodes(
-  old: OldHome,
-  nodes: Nodes,
+  source: MigrationSource,
+  nodes: DestinationNodes,
   { env, dryRun }: MoveOptions,
-): Promise<Outcome> {
-  const leave = async (isDry: boolean): Promise<State> =>
-    stateOf(await old.leave({ toPm: null, dryRun: isDry }));
+): Promise<MigrationOutcome> {
+  const leave = async (isDryRun: boolean): Promise<State> =>
+    recordsToState(await source.leave({ toPm: null, dryRun: isDryRun }));
   const isForNodes = ({ tables }: State): boolean => tables.some(isManagerTable);
   const before = await leave(true);
-  refuseOtherMove(before, isForNodes);
-  const hasLeft = before.cluster.move !== undefined;
-  if (!hasLeft && isForNodes(before)) return { kind: 'there', state: before };
+  rejectIfMovedElsewhere(before, isForNodes);
+  const isFinalized = before.cluster.move !== undefined;
+  if (!isFinalized && isForNodes(before)) return { kind: 'there', state: before };
   // When a move is resumed, only a majority of the slot's nodes has to be reachable.
-  if (!hasLeft) await nodes.check(before.nodes);
+  if (!isFinalized) await nodes.check(before.nodes);
   if (dryRun) return { kind: 'possible', state: before };
-  const left = await unfinished(leave(false));
-  refuseOtherMove(left, isForNodes);
-  if (left.cluster.move === undefined) return { kind: 'there', state: left };
-  await unfinished(fillSlot(nodes, left, env));
-  return { kind: 'moved', state: arrivedState(left) };
+  const finalized = await withRetryAdvice(leave(false));
+  rejectIfMovedElsewhere(finalized, isForNodes);
+  if (finalized.cluster.move === undefined) return { kind: 'there', state: finalized };
+  await withRetryAdvice(fillSlot(nodes, finalized, env));
+  return { kind: 'moved', state: migratedState(finalized) };
 }
 
-async function fillSlot(nodes: Nodes, left: State, env: Env): Promise<void> {
-  const topology = topologyOf(arrivedState(left));
+async function fillSlot(nodes: DestinationNodes, finalized: State, env: Env): Promise<void> {
+  const topology = buildTopology(migratedState(finalized));
   const { birthNodeIds } = topology.tables.find(isManagerTable)!.groups[0]!;
   const voters = topology.nodes.filter(({ nodeId }) => birthNodeIds.includes(nodeId));
-  const records = recordsOf(left);
-  const deadlineMs = env.monotonicMs() + ARRIVAL_MS;
+  const records = stateToRecords(finalized);
+  const deadlineMs = env.monotonicMs() + FILL_TIMEOUT_MS;
   for (let attempt = 0; ; attempt++) {
     await Promise.allSettled(voters.map((node) => nodes.sendTopology(node, topology)));
     const node = voters[attempt % voters.length]!;
     try {
       return await nodes.arrive(node, records);
     } catch (error) {
-      if (isRefusal(error)) throw error;
+      if (isRejection(error)) throw error;
       const names = voters.map(({ name }) => name).join(', ');
       if (env.monotonicMs() >= deadlineMs)
         throw new Error(`most of ${names} must be up, and ${node.name} says: ${(error as Error).message}`);
     }
-    await pause(env, ASK_AGAIN_MS);
+    await pause(env, RETRY_MS);
   }
 }
 
 /** Throws if the old home was left for another destination: a second new home would be a second manager. */
-function refuseOtherMove(state: State, isThisMove: (state: State) => boolean): void {
+function rejectIfMovedElsewhere(state: State, isThisMove: (state: State) => boolean): void {
   const { move } = state.cluster;
   if (move?.kind !== 'left' || isThisMove(state)) return;
   throw new Error(
@@ -121,17 +133,17 @@ function refuseOtherMove(state: State, isThisMove: (state: State) => boolean): v
 }
 
 /** If the step fails, other than by a refusal, adds to its error that the move is unfinished and must be repeated. */
-async function unfinished<T>(step: Promise<T>): Promise<T> {
+async function withRetryAdvice<T>(step: Promise<T>): Promise<T> {
   try {
     return await step;
   } catch (error) {
-    if (isRefusal(error)) throw error;
-    const left =
+    if (isRejection(error)) throw error;
+    const advice =
       'the move is not finished, and the cluster may have no manager until it is: repeat the command';
-    throw new Error(`${(error as Error).message}; ${left}`, { cause: error });
+    throw new Error(`${(error as Error).message}; ${advice}`, { cause: error });
   }
 }
 
-function isRefusal(error: unknown): boolean {
+function isRejection(error: unknown): boolean {
   return error instanceof Error && 'code' in error && error.code === 'FAILED_PRECONDITION';
 }

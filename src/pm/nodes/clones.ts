@@ -7,7 +7,7 @@
 
 import { hostPort } from '../../rpc/security/credentials.js';
 import type { ExchangeResponse } from '../../rpc/services/address-service.js';
-import { cloneRejection } from '../../rpc/transport/known-boots.js';
+import { formatCloneRejection } from '../../rpc/transport/known-boots.js';
 import { PmError } from '../errors.js';
 import type { State } from '../model.js';
 import type { Registration } from './registration.js';
@@ -30,5 +30,5 @@ export async function rejectClone(
   if (running?.clusterId !== state.cluster.clusterId || running.nodeId !== node.nodeId) return;
   // A process that listens on all interfaces also answers at its former address. A node that has not started yet names its previous start.
   const isCaller = running.bootId === boot?.id && (isSameAddress || boot.id !== node.boot?.id);
-  if (!isCaller) throw new PmError('DATA_LOSS', cloneRejection(node.nodeId, node.name, recorded));
+  if (!isCaller) throw new PmError('DATA_LOSS', formatCloneRejection(node.nodeId, node.name, recorded));
 }

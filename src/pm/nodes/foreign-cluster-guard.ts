@@ -11,52 +11,53 @@ import type { Env } from '../../runtime/env.js';
 import { PmError } from '../errors.js';
 import type { State } from '../model.js';
 
-export interface RivalsOptions {
+export interface ForeignClusterGuardOptions {
   readonly env: Env;
   state(): State;
   /** Asks another PM about its cluster; rejects when that one doesn't answer. */
-  readonly askPm?: (address: string) => Promise<AdminCluster>;
+  readonly queryPm?: (address: string) => Promise<AdminCluster>;
 }
 
 /** How long another cluster is remembered. Refused nodes ask again every few seconds. */
-const REMEMBERED_MS = 60_000;
+const SIGHTING_TTL_MS = 60_000;
 /** How many of the PMs that a node names are asked. */
-const PMS_ASKED_MAX = 8;
+const QUERIED_PMS_MAX = 8;
 
-export class Rivals {
-  private seen: { readonly text: string; readonly atMs: number } | undefined;
+export class ForeignClusterGuard {
+  private sighting: { readonly text: string; readonly atMs: number } | undefined;
 
-  constructor(private readonly options: RivalsOptions) {}
+  constructor(private readonly options: ForeignClusterGuardOptions) {}
 
   /** Why this PM takes no nodes; undefined: it does. */
   get notice(): string | undefined {
-    const { seen, options } = this;
-    const isRecent = seen !== undefined && options.env.monotonicMs() - seen.atMs < REMEMBERED_MS;
-    return isRecent && options.state().nodes.length === 0 ? seen.text : undefined;
+    const { sighting, options } = this;
+    const isRecent = sighting !== undefined && options.env.monotonicMs() - sighting.atMs < SIGHTING_TTL_MS;
+    return isRecent && options.state().nodes.length === 0 ? sighting.text : undefined;
   }
 
   /** Refuses a node of another cluster. */
-  refuseForeign(clusterId: string | undefined): void {
+  rejectForeignNode(clusterId: string | undefined): void {
     const { cluster, nodes } = this.options.state();
     if (!clusterId || clusterId === cluster.clusterId) return;
-    const why = `the node belongs to cluster ${clusterId}, this is ${cluster.clusterId}`;
-    if (nodes.length > 0) throw new PmError('FAILED_PRECONDITION', why);
+    const reason = `the node belongs to cluster ${clusterId}, this is ${cluster.clusterId}`;
+    if (nodes.length > 0) throw new PmError('FAILED_PRECONDITION', reason);
     const remedy =
       'if their PM lost its metadata, found it anew from the nodes (talus pm recover), else give them the address of their own PM';
-    this.note(
+    this.recordSighting(
       `nodes of cluster ${clusterId} ask here, but this PM's metadata is new (cluster ${cluster.clusterId}): ${remedy}`,
     );
-    throw new PmError('FAILED_PRECONDITION', `${why}, whose metadata is new: ${remedy}`);
+    throw new PmError('FAILED_PRECONDITION', `${reason}, whose metadata is new: ${remedy}`);
   }
 
   /** Refuses a new node if another PM has a cluster already. */
-  async refuseSecond(pmAddresses: readonly string[]): Promise<void> {
-    const { askPm } = this.options;
-    const asked = askPm === undefined ? [] : pmAddresses.slice(0, PMS_ASKED_MAX);
+  async rejectIfOtherClusterExists(pmAddresses: readonly string[]): Promise<void> {
+    const { queryPm } = this.options;
+    const addresses = queryPm === undefined ? [] : pmAddresses.slice(0, QUERIED_PMS_MAX);
     await Promise.all(
-      asked.map(async (address) => {
-        const other = await askPm!(address).catch(() => undefined);
-        if (other !== undefined && this.givesWayTo(other)) this.note(this.second(address, other));
+      addresses.map(async (address) => {
+        const other = await queryPm!(address).catch(() => undefined);
+        if (other !== undefined && this.yieldsTo(other))
+          this.recordSighting(this.describeConflict(address, other));
       }),
     );
     const { notice } = this;
@@ -64,13 +65,13 @@ export class Rivals {
   }
 
   /** Whether this PM must refuse nodes: it has none, and the other cluster has some. If both are empty, the smaller cluster id wins. */
-  private givesWayTo({ clusterId, nodes }: AdminCluster): boolean {
+  private yieldsTo({ clusterId, nodes }: AdminCluster): boolean {
     const own = this.options.state();
     if (clusterId === own.cluster.clusterId || own.nodes.length > 0) return false;
     return nodes.length > 0 || clusterId < own.cluster.clusterId;
   }
 
-  private second(address: string, { clusterId }: AdminCluster): string {
+  private describeConflict(address: string, { clusterId }: AdminCluster): string {
     const own = this.options.state().cluster.clusterId;
     return (
       `the PM at ${address} has a cluster already (${clusterId}), and this one would make another (${own}): ` +
@@ -78,9 +79,9 @@ export class Rivals {
     );
   }
 
-  private note(text: string): void {
+  private recordSighting(text: string): void {
     const { env } = this.options;
     if (this.notice !== text) env.log.warn('this PM takes no nodes', { why: text });
-    this.seen = { text, atMs: env.monotonicMs() };
+    this.sighting = { text, atMs: env.monotonicMs() };
   }
 }

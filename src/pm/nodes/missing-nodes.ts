@@ -9,8 +9,8 @@ import type { ClusterRecord, State } from '../model.js';
 import type { NodeRegistry } from './registry.js';
 
 /** A node is sent the address once it has been missing for this long, and again at this interval. */
-const REST_MS = 5000;
-const NODES_AT_ONCE = 16;
+const RESEND_INTERVAL_MS = 5000;
+const NODES_PER_TICK_MAX = 16;
 
 export class MissingNodes {
   private readonly dueMs = new Map<number, number>();
@@ -31,10 +31,10 @@ export class MissingNodes {
     );
     const ids = new Set(missing.map(({ nodeId }) => nodeId));
     for (const nodeId of this.dueMs.keys()) if (!ids.has(nodeId)) this.dueMs.delete(nodeId);
-    for (const nodeId of ids) if (!this.dueMs.has(nodeId)) this.dueMs.set(nodeId, nowMs + REST_MS);
-    const due = missing.filter(({ nodeId }) => this.dueMs.get(nodeId)! <= nowMs).slice(0, NODES_AT_ONCE);
+    for (const nodeId of ids) if (!this.dueMs.has(nodeId)) this.dueMs.set(nodeId, nowMs + RESEND_INTERVAL_MS);
+    const due = missing.filter(({ nodeId }) => this.dueMs.get(nodeId)! <= nowMs).slice(0, NODES_PER_TICK_MAX);
     for (const node of due) {
-      this.dueMs.set(node.nodeId, nowMs + REST_MS);
+      this.dueMs.set(node.nodeId, nowMs + RESEND_INTERVAL_MS);
       // The call fails when the node is down or of an earlier version.
       void this.sendAddress(node, state.cluster).catch(() => {});
     }

@@ -7,54 +7,56 @@
 import { PmError } from '../errors.js';
 
 /** Which node to prefer when several share a name: the living one (say, as a move's target), or the one that is down (say, for removal). */
-export type Meant = 'alive' | 'down';
+export type LivenessPreference = 'alive' | 'down';
 
-export interface Named {
+export interface NamedNode {
   readonly nodeId: number;
   readonly name: string;
 }
 
-interface Nodes<Node extends Named> {
+interface Nodes<Node extends NamedNode> {
   readonly nodes: readonly Node[];
-  readonly removedNodes: readonly Named[];
+  readonly removedNodes: readonly NamedNode[];
 }
 
-const NAMED_MAX = 8;
+const LISTED_NODES_MAX = 8;
 
-export function nodeNamed<Node extends Named>(
+export function findNodeByNameOrId<Node extends NamedNode>(
   state: Nodes<Node>,
-  word: string,
-  meant: Meant,
+  nodeRef: string,
+  preference: LivenessPreference,
   isAlive: (nodeId: number) => boolean,
 ): Node {
-  const named = state.nodes.filter(({ name }) => name === word);
-  const fitting = named.filter(({ nodeId }) => isAlive(nodeId) === (meant === 'alive'));
-  const [node = byId(state, word), another] = fitting.length > 0 ? fitting : named;
-  if (node === undefined) throw new PmError('NOT_FOUND', unknown(state, word));
+  const sameName = state.nodes.filter(({ name }) => name === nodeRef);
+  const preferred = sameName.filter(({ nodeId }) => isAlive(nodeId) === (preference === 'alive'));
+  const [node = findById(state, nodeRef), another] = preferred.length > 0 ? preferred : sameName;
+  if (node === undefined) throw new PmError('NOT_FOUND', notFoundMessage(state, nodeRef));
   if (another === undefined) return node;
-  const ids = named.map(({ nodeId }) => `id:${nodeId}`).join(' or ');
-  throw new PmError('INVALID_ARGUMENT', `${named.length} nodes are called ${word}: say ${ids}`);
+  const ids = sameName.map(({ nodeId }) => `id:${nodeId}`).join(' or ');
+  throw new PmError('INVALID_ARGUMENT', `${sameName.length} nodes are called ${nodeRef}: say ${ids}`);
 }
 
-function byId<Node extends Named>({ nodes }: Nodes<Node>, word: string): Node | undefined {
-  const [, mark, id] = /^(id:)?(\d+)$/.exec(word) ?? [];
+function findById<Node extends NamedNode>({ nodes }: Nodes<Node>, nodeRef: string): Node | undefined {
+  const [, idPrefix, id] = /^(id:)?(\d+)$/.exec(nodeRef) ?? [];
   const node = nodes.find(({ nodeId }) => String(nodeId) === id);
-  if (node === undefined || mark !== undefined || numberIn(node.name) === id) return node;
-  const other = nodes.find(({ name }) => numberIn(name) === id);
+  if (node === undefined || idPrefix !== undefined || trailingNumber(node.name) === id) return node;
+  const other = nodes.find(({ name }) => trailingNumber(name) === id);
   if (other === undefined) return node;
-  const either = `${other.name}, or the node of that id, which is called ${node.name}`;
-  throw new PmError('INVALID_ARGUMENT', `${id} may be ${either}: say ${other.name} or ${node.name}`);
+  const alternatives = `${other.name}, or the node of that id, which is called ${node.name}`;
+  throw new PmError('INVALID_ARGUMENT', `${id} may be ${alternatives}: say ${other.name} or ${node.name}`);
 }
 
 /** The number at the end of a name, without leading zeros: `2` for `node-02`. */
-function numberIn(name: string): string | undefined {
+function trailingNumber(name: string): string | undefined {
   return /0*(\d+)$/.exec(name)?.[1];
 }
 
-function unknown(state: Nodes<Named>, word: string): string {
-  const removed = state.removedNodes.find(({ nodeId, name }) => String(nodeId) === word || name === word);
+function notFoundMessage(state: Nodes<NamedNode>, nodeRef: string): string {
+  const removed = state.removedNodes.find(
+    ({ nodeId, name }) => String(nodeId) === nodeRef || name === nodeRef,
+  );
   if (removed !== undefined) return `node ${removed.nodeId} (${removed.name}) was removed already`;
-  const known = state.nodes.slice(0, NAMED_MAX).map(({ nodeId, name }) => `${name} (${nodeId})`);
-  const more = state.nodes.length > NAMED_MAX ? ', ...' : '';
-  return `there is no node ${JSON.stringify(word)}; there are ${known.join(', ') || 'none'}${more}`;
+  const known = state.nodes.slice(0, LISTED_NODES_MAX).map(({ nodeId, name }) => `${name} (${nodeId})`);
+  const more = state.nodes.length > LISTED_NODES_MAX ? ', ...' : '';
+  return `there is no node ${JSON.stringify(nodeRef)}; there are ${known.join(', ') || 'none'}${more}`;
 }

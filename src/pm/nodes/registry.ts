@@ -2,14 +2,14 @@
  * What nodes report to PM: sessions and last reports. Memory only, rebuilt within a second or two after PM starts; nothing
  * durable depends on it.
  *
- * A node is alive when its session is up and it reported within `ALIVE_MS`. A group's leader is the replica that reports the role of leader with the
+ * A node is alive when its session is up and it reported within `LIVENESS_TIMEOUT_MS`. A group's leader is the replica that reports the role of leader with the
  * highest term. A report is kept after its session ended, so that status can show what was last known.
  */
 
 import type { Activity } from '../../cluster/activity.js';
 import type { Mismatch } from '../../cluster/consistency.js';
 import type {
-  DamagedMember,
+  CorruptMember,
   GroupMember,
   NodeReport,
   ReplicaReport,
@@ -18,13 +18,13 @@ import type {
 } from '../../cluster/topology.js';
 import { type Env, pause } from '../../runtime/env.js';
 import { maxOf } from '../../util/lists.js';
-import { BusySlots } from '../slots/utilization.js';
-import { LastingLoads, SlotLoads } from './slot-loads.js';
+import { UtilizationTracker } from '../slots/utilization.js';
+import { SlotLoads, SustainedLoads } from './slot-loads.js';
 
-export const ALIVE_MS = 5000;
+export const LIVENESS_TIMEOUT_MS = 5000;
 /** The longest wait for nodes to report a new topology's epoch. */
-const HEARING_MS_MAX = 2000;
-const HEARING_POLL_MS = 10;
+const PROPAGATION_TIMEOUT_MS = 2000;
+const PROPAGATION_POLL_MS = 10;
 
 /** PM's end of one node's session. */
 export interface NodeSession {
@@ -33,7 +33,7 @@ export interface NodeSession {
   sendTransfers(orders: readonly TransferOrder[]): void;
   /** Sends the text that says what the cluster is waiting for; empty if it waits for nothing. */
   sendNotice(text: string): void;
-  end(why: string): void;
+  end(reason: string): void;
 }
 
 export interface LeaderView {
@@ -49,8 +49,8 @@ interface KnownNode {
   /** group -> replica of the last report. */
   replicas: ReadonlyMap<number, ReplicaReport>;
   /** group -> what is wrong with this node's member of it. */
-  damaged: ReadonlyMap<number, DamagedMember>;
-  heardMs: number;
+  corrupt: ReadonlyMap<number, CorruptMember>;
+  lastSeenMs: number;
   /** When the session began. */
   upSinceMs: number;
   /** True once the node has reported in this session. */
@@ -60,13 +60,13 @@ interface KnownNode {
 
 export class NodeRegistry {
   readonly loads = new SlotLoads();
-  readonly busySlots = new BusySlots();
+  readonly utilization = new UtilizationTracker();
   /** The rollback warning of the node that carries this PM, which may have no session here while no PM leads. Empty for other nodes. */
   ownRollbackWarning: (nodeId: number) => string = () => '';
-  private readonly lastingLoads = new LastingLoads();
+  private readonly sustainedLoads = new SustainedLoads();
   private readonly nodes = new Map<number, KnownNode>();
   /** Nodes whose last report names a damaged member. A planner needs them after each report: this set saves a scan of all nodes. */
-  private readonly damagedNodes = new Set<number>();
+  private readonly corruptNodes = new Set<number>();
   private readonly leaders = new Map<number, LeaderView>();
   /** group -> nodes whose last report has a replica of it. */
   private readonly holders = new Map<number, Set<number>>();
@@ -75,26 +75,26 @@ export class NodeRegistry {
 
   noteLoads(nodeId: number, activity: Pick<Activity, 'spanMs' | 'slots' | 'process'>): void {
     const nowMs = this.env.monotonicMs();
-    this.loads.heard(nowMs, activity);
-    this.lastingLoads.heard(nowMs, activity);
-    this.busySlots.heard(nowMs, nodeId, activity);
+    this.loads.record(nowMs, activity);
+    this.sustainedLoads.record(nowMs, activity);
+    this.utilization.record(nowMs, nodeId, activity);
   }
 
   loadOf(groupId: number): number {
-    return this.loads.of(groupId, this.env.monotonicMs());
+    return this.loads.rate(groupId, this.env.monotonicMs());
   }
 
-  lastingLoadOf(groupId: number): number {
-    return this.lastingLoads.of(groupId, this.env.monotonicMs());
+  sustainedLoadOf(groupId: number): number {
+    return this.sustainedLoads.rate(groupId, this.env.monotonicMs());
   }
 
   /** A newer session of a node replaces the older one. */
   attach(session: NodeSession): void {
-    const node = this.entryOf(session.nodeId);
+    const node = this.getOrCreateEntry(session.nodeId);
     node.session?.end('replaced by a newer session of the same node');
     node.session = session;
-    node.heardMs = this.env.monotonicMs();
-    node.upSinceMs = node.heardMs;
+    node.lastSeenMs = this.env.monotonicMs();
+    node.upSinceMs = node.lastSeenMs;
     node.hasReported = false;
   }
 
@@ -106,21 +106,21 @@ export class NodeRegistry {
   }
 
   report(report: NodeReport): void {
-    const node = this.entryOf(report.nodeId);
+    const node = this.getOrCreateEntry(report.nodeId);
     // A report without changes of replicas has the same array object as the last one (rpc/placement/report-delta.ts).
-    const isNews = !node.hasReported || node.report?.replicas !== report.replicas;
+    const replicasChanged = !node.hasReported || node.report?.replicas !== report.replicas;
     node.report = report;
     node.hasReported = true;
-    node.damaged = new Map(report.damaged?.map((member) => [member.groupId, member]));
-    if (node.damaged.size > 0) this.damagedNodes.add(report.nodeId);
-    else this.damagedNodes.delete(report.nodeId);
-    node.heardMs = this.env.monotonicMs();
-    if (isNews) this.noteReplicas(node, report);
+    node.corrupt = new Map(report.damaged?.map((member) => [member.groupId, member]));
+    if (node.corrupt.size > 0) this.corruptNodes.add(report.nodeId);
+    else this.corruptNodes.delete(report.nodeId);
+    node.lastSeenMs = this.env.monotonicMs();
+    if (replicasChanged) this.noteReplicas(node, report);
   }
 
   private noteReplicas(node: KnownNode, report: NodeReport): void {
     const replicas = new Map(report.replicas.map((replica) => [replica.groupId, replica]));
-    this.noteHolder(report.nodeId, node.replicas, replicas);
+    this.updateHolders(report.nodeId, node.replicas, replicas);
     this.forgetLeadership(report.nodeId, (groupId) => replicas.get(groupId)?.role !== 'leader');
     node.replicas = replicas;
     for (const replica of report.replicas) {
@@ -130,11 +130,11 @@ export class NodeRegistry {
 
   isAlive(nodeId: number): boolean {
     const node = this.nodes.get(nodeId);
-    return node?.session !== undefined && this.env.monotonicMs() - node.heardMs <= ALIVE_MS;
+    return node?.session !== undefined && this.env.monotonicMs() - node.lastSeenMs <= LIVENESS_TIMEOUT_MS;
   }
 
   /** The node is alive and has reported in this session. */
-  isHeard(nodeId: number): boolean {
+  hasReportedInSession(nodeId: number): boolean {
     return this.isAlive(nodeId) && this.nodes.get(nodeId)!.hasReported;
   }
 
@@ -145,7 +145,7 @@ export class NodeRegistry {
 
   /** Time since the node's last report or the start of its session; infinite if this PM has never heard from it. */
   silentForMs(nodeId: number): number {
-    return this.env.monotonicMs() - (this.nodes.get(nodeId)?.heardMs ?? Number.NEGATIVE_INFINITY);
+    return this.env.monotonicMs() - (this.nodes.get(nodeId)?.lastSeenMs ?? Number.NEGATIVE_INFINITY);
   }
 
   healthOf(nodeId: number): NodeReport['health'] {
@@ -169,7 +169,7 @@ export class NodeRegistry {
   }
 
   noteRollbackWarning(nodeId: number, warning: string): void {
-    this.entryOf(nodeId).rollbackWarning = warning;
+    this.getOrCreateEntry(nodeId).rollbackWarning = warning;
   }
 
   /** The node's last report about a rollback of its disk; empty if nothing. */
@@ -181,17 +181,17 @@ export class NodeRegistry {
     return this.nodes.get(nodeId)?.replicas.get(groupId);
   }
 
-  get damagedNodeIds(): readonly number[] {
-    return [...this.damagedNodes];
+  get corruptNodeIds(): readonly number[] {
+    return [...this.corruptNodes];
   }
 
   /** What the node last reported as wrong with its own member. */
-  damageOf(nodeId: number, groupId: number): DamagedMember | undefined {
-    return this.nodes.get(nodeId)?.damaged.get(groupId);
+  getCorruption(nodeId: number, groupId: number): CorruptMember | undefined {
+    return this.nodes.get(nodeId)?.corrupt.get(groupId);
   }
 
   /** Nodes that last reported a replica of the group, by id. */
-  holdersOf(groupId: number): readonly number[] {
+  nodesWithReplica(groupId: number): readonly number[] {
     return [...(this.holders.get(groupId) ?? [])].sort((a, b) => a - b);
   }
 
@@ -209,26 +209,26 @@ export class NodeRegistry {
   /** Forgets a node that was removed and is down. */
   forget(nodeId: number): void {
     this.forgetLeadership(nodeId, () => true);
-    this.noteHolder(nodeId, this.nodes.get(nodeId)?.replicas ?? new Map(), new Map());
+    this.updateHolders(nodeId, this.nodes.get(nodeId)?.replicas ?? new Map(), new Map());
     this.nodes.delete(nodeId);
-    this.damagedNodes.delete(nodeId);
+    this.corruptNodes.delete(nodeId);
   }
 
   /** The highest epoch that any node has reported. */
-  epochSeen(): number {
+  maxReportedEpoch(): number {
     return maxOf(
       [...this.nodes.values()].map((node) => node.report?.epoch ?? 0),
       0,
     );
   }
 
-  /** Resolves when all living nodes know this topology or a newer one, or after `HEARING_MS_MAX`. */
-  async untilAllKnow(epoch: number): Promise<void> {
+  /** Resolves when all living nodes know this topology or a newer one, or after `PROPAGATION_TIMEOUT_MS`. */
+  async waitForEpoch(epoch: number): Promise<void> {
     const isBehind = ([nodeId, { report }]: [number, KnownNode]): boolean =>
-      this.isHeard(nodeId) && report!.epoch < epoch;
-    const deadlineMs = this.env.monotonicMs() + HEARING_MS_MAX;
+      this.hasReportedInSession(nodeId) && report!.epoch < epoch;
+    const deadlineMs = this.env.monotonicMs() + PROPAGATION_TIMEOUT_MS;
     while ([...this.nodes].some(isBehind) && this.env.monotonicMs() < deadlineMs)
-      await pause(this.env, HEARING_POLL_MS);
+      await pause(this.env, PROPAGATION_POLL_MS);
   }
 
   sessions(): readonly NodeSession[] {
@@ -239,11 +239,11 @@ export class NodeRegistry {
     return this.nodes.get(nodeId)?.session;
   }
 
-  endAll(why: string): void {
-    for (const session of this.sessions()) session.end(why);
+  endAllSessions(reason: string): void {
+    for (const session of this.sessions()) session.end(reason);
   }
 
-  private noteHolder(
+  private updateHolders(
     nodeId: number,
     before: ReadonlyMap<number, ReplicaReport>,
     after: ReadonlyMap<number, ReplicaReport>,
@@ -262,25 +262,25 @@ export class NodeRegistry {
   }
 
   private noteLeader(nodeId: number, report: ReplicaReport): void {
-    const known = this.leaders.get(report.groupId);
-    if (known && known.report.term > report.term) return;
-    const goesOn = known?.nodeId === nodeId && known.report.term === report.term;
-    const sinceMs = goesOn ? known.sinceMs : this.env.monotonicMs();
+    const current = this.leaders.get(report.groupId);
+    if (current && current.report.term > report.term) return;
+    const isSameLeadership = current?.nodeId === nodeId && current.report.term === report.term;
+    const sinceMs = isSameLeadership ? current.sinceMs : this.env.monotonicMs();
     this.leaders.set(report.groupId, { nodeId, report, sinceMs });
   }
 
-  /** Forgets the node as leader of the groups that `isOver` picks. Call it before `replicas` is replaced: it searches only those groups. */
-  private forgetLeadership(nodeId: number, isOver: (groupId: number) => boolean): void {
+  /** Forgets the node as leader of the groups that `shouldForget` picks. Call it before `replicas` is replaced: it searches only those groups. */
+  private forgetLeadership(nodeId: number, shouldForget: (groupId: number) => boolean): void {
     for (const groupId of this.nodes.get(nodeId)?.replicas.keys() ?? []) {
-      if (this.leaders.get(groupId)?.nodeId === nodeId && isOver(groupId)) this.leaders.delete(groupId);
+      if (this.leaders.get(groupId)?.nodeId === nodeId && shouldForget(groupId)) this.leaders.delete(groupId);
     }
   }
 
-  private entryOf(nodeId: number): KnownNode {
+  private getOrCreateEntry(nodeId: number): KnownNode {
     let node = this.nodes.get(nodeId);
     if (node === undefined) {
-      const nothing = { session: undefined, report: undefined, replicas: new Map(), damaged: new Map() };
-      node = { ...nothing, heardMs: 0, upSinceMs: 0, hasReported: false };
+      const empty = { session: undefined, report: undefined, replicas: new Map(), corrupt: new Map() };
+      node = { ...empty, lastSeenMs: 0, upSinceMs: 0, hasReported: false };
       this.nodes.set(nodeId, node);
     }
     return node;

@@ -4,19 +4,19 @@ import type { Risk } from '../health/risks.js';
 import type { State } from '../model.js';
 import type { NodeRegistry } from './registry.js';
 
-type Reports = Pick<NodeRegistry, 'damagedNodeIds' | 'damageOf' | 'rollbackWarningOf'>;
+type Reports = Pick<NodeRegistry, 'corruptNodeIds' | 'getCorruption' | 'rollbackWarningOf'>;
 
 export function rollbackRisks(state: Pick<State, 'nodes' | 'tables'>, reports: Reports): readonly Risk[] {
-  const damaged = new Set(reports.damagedNodeIds);
+  const corruptNodeIds = new Set(reports.corruptNodeIds);
   const lost: Risk[] = [];
   const rolledBack: Risk[] = [];
   for (const { nodeId, name } of state.nodes) {
     const node = `${name} (${nodeId})`;
     const warning = reports.rollbackWarningOf(nodeId);
     if (warning !== '') rolledBack.push({ kind: 'rolled-back', text: `${node} ${warning}` });
-    for (const table of damaged.has(nodeId) ? state.tables : []) {
+    for (const table of corruptNodeIds.has(nodeId) ? state.tables : []) {
       const slots = table.groups.filter(({ groupId }) =>
-        isLostCommits(reports.damageOf(nodeId, groupId)?.why ?? ''),
+        isLostCommits(reports.getCorruption(nodeId, groupId)?.why ?? ''),
       );
       if (slots.length === 0) continue;
       const text =

@@ -11,16 +11,16 @@ import type {
   SetTableSlotsRequest,
   SplitSlotRequest,
 } from '../../rpc/admin/admin-wire.js';
-import { packed } from '../../util/bytes.js';
+import { toLatin1 } from '../../util/bytes.js';
 import type { Manager } from '../manager.js';
-import { type Calls, READ, WRITE } from '../services/call-dispatcher.js';
+import { type CallDispatcher, READ, WRITE } from '../services/call-dispatcher.js';
 import type { Operation } from './operation.js';
 import { moveViews, operationView } from './views.js';
 
-export function moveHandlers(manager: Manager, calls: Calls): UntypedServiceImplementation {
+export function operationHandlers(manager: Manager, calls: CallDispatcher): UntypedServiceImplementation {
   const { operations } = manager;
   const view = (operation: Operation): AdminOperation =>
-    operationView(manager.state(), operation, operations.leftOf(operation));
+    operationView(manager.state(), operation, operations.remainingWork(operation));
   return {
     DrainNode: calls.unary('DrainNode', WRITE, async ({ node }: { node: string }) => ({
       operation: view(await operations.drain(node)),
@@ -34,8 +34,11 @@ export function moveHandlers(manager: Manager, calls: Calls): UntypedServiceImpl
       return { operation: view(await operations.move(table, slot, fromNode, toNode)) };
     }),
     SplitSlot: calls.unary('SplitSlot', WRITE, async ({ table, slot, at, atKey }: SplitSlotRequest) => {
-      const place = { ...(at > 0 && { hashSlot: at }), ...(atKey.length > 0 && { key: packed(atKey) }) };
-      return { operation: view(await operations.splitSlot(table, slot, place)) };
+      const splitPoint = {
+        ...(at > 0 && { hashSlot: at }),
+        ...(atKey.length > 0 && { key: toLatin1(atKey) }),
+      };
+      return { operation: view(await operations.splitSlot(table, slot, splitPoint)) };
     }),
     MergeSlot: calls.unary('MergeSlot', WRITE, async ({ table, slot }: MergeSlotRequest) => ({
       operation: view(await operations.mergeSlot(table, slot)),

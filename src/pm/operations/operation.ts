@@ -30,10 +30,10 @@ export interface Operation {
 }
 
 /** How many ended operations are kept for listing. */
-const ENDED_MAX = 50;
+const FINISHED_OPERATIONS_MAX = 50;
 
 /** True for operations that change a table's number of slots (pm/slots/split-merge-planner.ts) and move no copies. */
-export function isOfSlots({ kind }: Pick<Operation, 'kind'>): boolean {
+export function isSplitOrMergeOperation({ kind }: Pick<Operation, 'kind'>): boolean {
   return kind === 'split' || kind === 'merge' || kind === 'slots';
 }
 
@@ -42,30 +42,30 @@ export function isRunning({ state }: Operation): boolean {
 }
 
 /** The running operation for the same thing, if there is one: asking twice changes nothing. */
-export function sameRunning(
+export function findRunningOperation(
   operations: readonly Operation[],
   wanted: Pick<Operation, 'kind' | 'nodeId' | 'groupId' | 'toNodeId' | 'tableId' | 'slots'>,
 ): Operation | undefined {
   return operations.find(
-    (one) =>
-      isRunning(one) &&
-      one.kind === wanted.kind &&
-      one.nodeId === wanted.nodeId &&
-      one.groupId === wanted.groupId &&
-      one.toNodeId === wanted.toNodeId &&
-      one.tableId === wanted.tableId &&
-      one.slots === wanted.slots,
+    (existing) =>
+      isRunning(existing) &&
+      existing.kind === wanted.kind &&
+      existing.nodeId === wanted.nodeId &&
+      existing.groupId === wanted.groupId &&
+      existing.toNodeId === wanted.toNodeId &&
+      existing.tableId === wanted.tableId &&
+      existing.slots === wanted.slots,
   );
 }
 
 export function withOperation(operations: readonly Operation[], operation: Operation): readonly Operation[] {
   const others = operations.filter(({ id }) => id !== operation.id);
   const all = [...others, operation].sort((a, b) => a.id - b.id);
-  const ended = all.filter((one) => !isRunning(one));
-  const forgotten = new Set(ended.slice(0, Math.max(0, ended.length - ENDED_MAX)));
-  return all.filter((one) => !forgotten.has(one));
+  const finished = all.filter((existing) => !isRunning(existing));
+  const evicted = new Set(finished.slice(0, Math.max(0, finished.length - FINISHED_OPERATIONS_MAX)));
+  return all.filter((existing) => !evicted.has(existing));
 }
 
-export function ended(operation: Operation, state: 'done' | 'cancelled', wallMs: number): Operation {
+export function markEnded(operation: Operation, state: 'done' | 'cancelled', wallMs: number): Operation {
   return { ...operation, state, endedAtMs: wallMs };
 }

@@ -12,30 +12,37 @@ import { invariant } from '../../util/assert.js';
 import type { Catalog } from '../catalog.js';
 import { PmError } from '../errors.js';
 import {
+  allGroups,
   applyChange,
   type Change,
-  groupsOf,
+  findTable,
   type NodeRecord,
+  requireSlot,
   type State,
-  slotNamed,
-  tableNamed,
 } from '../model.js';
 import type { NodeChanges } from '../nodes/node-changes.js';
-import { countsOn, type NodesView, shrinkAdvice } from '../nodes/removal.js';
-import { isOnMachineOf } from '../replica-placement.js';
-import { fewerManagerCopies } from '../replicas/metadata-replicas.js';
-import { refuseWithoutMajority } from '../replicas/quorum.js';
-import { mergeOf } from '../slots/merges.js';
-import { refuseOlderNodes, slotsLeft } from '../slots/split-merge-progress.js';
-import { asChosen, type CutPlace, cutOf } from '../slots/splits.js';
-import type { NewestMetadata } from '../stale-metadata-guard.js';
-import { refuseManagerTable } from '../validate.js';
+import { dependsOnNode, type NodesView, shrinkAdvice } from '../nodes/removal.js';
+import { sharesMachineWithAny } from '../replica-placement.js';
+import { planMetadataDownReplication } from '../replicas/metadata-replicas.js';
+import { rejectIfQuorumLost } from '../replicas/quorum.js';
+import { planMerge } from '../slots/merges.js';
+import { remainingSlotChanges, requireSplitSupport } from '../slots/split-merge-progress.js';
+import { pinSlotCount, planSplit, type SplitPoint } from '../slots/splits.js';
+import type { StaleMetadataGuard } from '../stale-metadata-guard.js';
+import { rejectIfManagerTable } from '../validate.js';
 import type { Move } from './move-plan.js';
-import { movesFor } from './move-scheduling.js';
-import { ended, isOfSlots, isRunning, type Operation, sameRunning, withOperation } from './operation.js';
+import { planOperationMoves } from './move-scheduling.js';
+import {
+  findRunningOperation,
+  isRunning,
+  isSplitOrMergeOperation,
+  markEnded,
+  type Operation,
+  withOperation,
+} from './operation.js';
 
 /** The fields that identify a request, before it gets an id. */
-type Wanted = Pick<Operation, 'kind' | 'nodeId' | 'groupId' | 'toNodeId' | 'tableId' | 'slots'>;
+type OperationGoal = Pick<Operation, 'kind' | 'nodeId' | 'groupId' | 'toNodeId' | 'tableId' | 'slots'>;
 
 /** Data that is moved, or left to be moved. */
 export interface Amount {
@@ -45,7 +52,7 @@ export interface Amount {
 }
 
 /** The slots that a new operation affects, and the change that is committed with it. */
-interface Begun {
+interface InitialWork {
   readonly groupIds: readonly number[];
   readonly copies?: number;
   readonly change: Change;
@@ -58,181 +65,197 @@ export interface Rebalance {
 }
 
 export class Operations {
-  /** The smallest remainder seen so far of each running operation, by its id (see `leftOf`). */
-  private readonly least = new Map<number, Amount>();
+  /** The smallest remainder seen so far of each running operation, by its id (see `remainingWork`). */
+  private readonly minRemaining = new Map<number, Amount>();
 
   constructor(
     private readonly env: Env,
     private readonly catalog: Catalog,
     private readonly view: NodesView,
-    private readonly nodeChanges: Pick<NodeChanges, 'node'>,
-    private readonly metadata: Pick<NewestMetadata, 'check'>,
+    private readonly nodeChanges: Pick<NodeChanges, 'findNode'>,
+    private readonly metadataGuard: Pick<StaleMetadataGuard, 'check'>,
   ) {}
 
   /** Node `word` (a name or an id) takes no new copies from now on, and gives all it has to others. */
-  async drain(word: string): Promise<Operation> {
-    const node = this.nodeChanges.node(word, 'alive');
-    return this.begin({ kind: 'drain', nodeId: node.nodeId }, (state) => {
-      const record = recordOf(state, node);
-      refuseWithoutMajority(state, this.view, (group) => countsOn(group, node.nodeId, this.view));
-      const change = { putNode: draining(record), ...fewerManagerCopies(state, node.nodeId, this.view) };
+  async drain(nodeRef: string): Promise<Operation> {
+    const node = this.nodeChanges.findNode(nodeRef, 'alive');
+    return this.start({ kind: 'drain', nodeId: node.nodeId }, (state) => {
+      const record = requireNodeRecord(state, node);
+      rejectIfQuorumLost(state, this.view, (group) => dependsOnNode(group, node.nodeId, this.view));
+      const change = {
+        putNode: draining(record),
+        ...planMetadataDownReplication(state, node.nodeId, this.view),
+      };
       const after = applyChange(state, state.cluster, change);
-      const { moves, stuck } = movesFor(
-        [{ ...SKETCH, kind: 'drain', nodeId: node.nodeId }],
+      const { moves, stuck } = planOperationMoves(
+        [{ ...PLANNED_OPERATION, kind: 'drain', nodeId: node.nodeId }],
         after,
         this.view,
       );
       if (stuck > 0) {
-        const why = `${stuck} of the copies on node ${node.nodeId} (${node.name}) have no other place, as each other node has one already, shares a machine with one, or is down or draining`;
+        const reason = `${stuck} of the copies on node ${node.nodeId} (${node.name}) have no other place, as each other node has one already, shares a machine with one, or is down or draining`;
         throw new PmError(
           'FAILED_PRECONDITION',
-          `${why}; start another node first${shrinkAdvice(state, node.nodeId)}`,
+          `${reason}; start another node first${shrinkAdvice(state, node.nodeId)}`,
         );
       }
-      return { groupIds: idsOf(moves), change };
+      return { groupIds: toGroupIds(moves), change };
     });
   }
 
   /** Lets the node take copies again, and cancels its drain if one is running. */
-  async activate(word: string): Promise<NodeInfo> {
-    const node = this.nodeChanges.node(word, 'alive');
+  async activate(nodeRef: string): Promise<NodeInfo> {
+    const node = this.nodeChanges.findNode(nodeRef, 'alive');
     await this.catalog.commit((state) => {
-      const record = recordOf(state, node);
+      const record = requireNodeRecord(state, node);
       if (!record.draining) return undefined;
-      const running = sameRunning(state.operations, { kind: 'drain', nodeId: node.nodeId });
-      return { putNode: active(record), ...(running && this.cancelled(state, running)) };
+      const running = findRunningOperation(state.operations, { kind: 'drain', nodeId: node.nodeId });
+      return { putNode: withoutDraining(record), ...(running && this.planCancellation(state, running)) };
     });
     return node;
   }
 
-  async move(tableName: string, slot: number, fromWord: string, toWord: string): Promise<Operation> {
-    const from = this.nodeChanges.node(fromWord, 'down');
-    const to = this.nodeChanges.node(toWord, 'alive');
-    const where = `slot ${slot} of ${tableName}`;
-    const wanted = { kind: 'move', nodeId: from.nodeId, toNodeId: to.nodeId } as const;
-    const { groupId } = slotNamed(this.catalog.reached(), tableName, slot);
-    return this.begin({ ...wanted, groupId }, (state) => {
-      const group = slotNamed(state, tableName, slot);
-      refuseWithoutMajority(state, this.view, (one) => one === group);
+  async move(tableName: string, slot: number, fromRef: string, toRef: string): Promise<Operation> {
+    const from = this.nodeChanges.findNode(fromRef, 'down');
+    const to = this.nodeChanges.findNode(toRef, 'alive');
+    const slotLabel = `slot ${slot} of ${tableName}`;
+    const goal = { kind: 'move', nodeId: from.nodeId, toNodeId: to.nodeId } as const;
+    const { groupId } = requireSlot(this.catalog.requireState(), tableName, slot);
+    return this.start({ ...goal, groupId }, (state) => {
+      const group = requireSlot(state, tableName, slot);
+      rejectIfQuorumLost(state, this.view, (candidate) => candidate === group);
       const desired = desiredNodeIds(group);
-      const refuse = (why: string): never => {
-        throw new PmError('FAILED_PRECONDITION', `${where}: ${why}`);
+      const reject = (reason: string): never => {
+        throw new PmError('FAILED_PRECONDITION', `${slotLabel}: ${reason}`);
       };
-      if (!desired.includes(from.nodeId)) refuse(`node ${from.nodeId} (${from.name}) has no copy of it`);
-      if (desired.includes(to.nodeId)) refuse(`node ${to.nodeId} (${to.name}) has a copy of it already`);
-      if (!this.view.isAlive(to.nodeId)) refuse(`node ${to.nodeId} (${to.name}) is down`);
-      if (recordOf(state, to).draining) refuse(`node ${to.nodeId} (${to.name}) is draining`);
-      const staying = state.nodes.filter(({ nodeId }) => nodeId !== from.nodeId && desired.includes(nodeId));
-      if (isOnMachineOf(to, staying))
-        refuse(`node ${to.nodeId} (${to.name}) is on the machine of another copy`);
+      if (!desired.includes(from.nodeId)) reject(`node ${from.nodeId} (${from.name}) has no copy of it`);
+      if (desired.includes(to.nodeId)) reject(`node ${to.nodeId} (${to.name}) has a copy of it already`);
+      if (!this.view.isAlive(to.nodeId)) reject(`node ${to.nodeId} (${to.name}) is down`);
+      if (requireNodeRecord(state, to).draining) reject(`node ${to.nodeId} (${to.name}) is draining`);
+      const otherMembers = state.nodes.filter(
+        ({ nodeId }) => nodeId !== from.nodeId && desired.includes(nodeId),
+      );
+      if (sharesMachineWithAny(to, otherMembers))
+        reject(`node ${to.nodeId} (${to.name}) is on the machine of another copy`);
       return { groupIds: [groupId], change: {} };
     });
   }
 
   /** Starts a rebalance. With `dryRun` it only returns the planned moves. */
   async rebalance(dryRun: boolean): Promise<Rebalance> {
-    await this.metadata.check();
-    const { moves } = movesFor([{ ...SKETCH, kind: 'rebalance' }], this.catalog.reached(), this.view);
+    await this.metadataGuard.check();
+    const { moves } = planOperationMoves(
+      [{ ...PLANNED_OPERATION, kind: 'rebalance' }],
+      this.catalog.requireState(),
+      this.view,
+    );
     if (dryRun || moves.length === 0) return { moves, operation: undefined };
-    const operation = await this.begin({ kind: 'rebalance' }, () => ({ groupIds: idsOf(moves), change: {} }));
+    const operation = await this.start({ kind: 'rebalance' }, () => ({
+      groupIds: toGroupIds(moves),
+      change: {},
+    }));
     return { moves, operation };
   }
 
-  splitSlot(tableName: string, slot: number, place?: CutPlace): Promise<Operation> {
-    return this.beginWithSlot('split', tableName, slot, (state) =>
-      cutOf(state, tableName, slot, this.view, place),
+  splitSlot(tableName: string, slot: number, splitPoint?: SplitPoint): Promise<Operation> {
+    return this.startSlotOperation('split', tableName, slot, (state) =>
+      planSplit(state, tableName, slot, this.view, splitPoint),
     );
   }
 
   /** Merges the slot with the one whose keys follow. */
   mergeSlot(tableName: string, slot: number): Promise<Operation> {
-    return this.beginWithSlot('merge', tableName, slot, (state) => mergeOf(state, tableName, slot));
+    return this.startSlotOperation('merge', tableName, slot, (state) => planMerge(state, tableName, slot));
   }
 
-  private async beginWithSlot(
+  private async startSlotOperation(
     kind: 'split' | 'merge',
     tableName: string,
     slot: number,
     decide: (state: State) => Change,
   ): Promise<Operation> {
-    refuseManagerTable(tableName, 'it is one slot');
-    const { groupId } = slotNamed(this.catalog.reached(), tableName, slot);
-    const { tableId } = tableNamed(this.catalog.reached(), tableName)!;
-    return this.begin({ kind, tableId, groupId }, (state) => {
-      refuseOlderNodes(state);
+    rejectIfManagerTable(tableName, 'it is one slot');
+    const { groupId } = requireSlot(this.catalog.requireState(), tableName, slot);
+    const { tableId } = findTable(this.catalog.requireState(), tableName)!;
+    return this.start({ kind, tableId, groupId }, (state) => {
+      requireSplitSupport(state);
       return { groupIds: [groupId], change: decide(state) };
     });
   }
 
   /** Splits or merges slots until the table has this many. */
   async setSlots(tableName: string, slots: number): Promise<Operation> {
-    refuseManagerTable(tableName, 'it is one slot');
-    const table = tableNamed(this.catalog.reached(), tableName);
+    rejectIfManagerTable(tableName, 'it is one slot');
+    const table = findTable(this.catalog.requireState(), tableName);
     if (table === undefined) throw new PmError('NOT_FOUND', `there is no table ${JSON.stringify(tableName)}`);
     if (!Number.isInteger(slots) || slots < 1 || slots > HASH_SLOTS)
       throw new PmError('INVALID_ARGUMENT', `slots: ${slots} is not valid, expected 1 to ${HASH_SLOTS}`);
     const { tableId } = table;
-    return this.begin({ kind: 'slots', tableId, slots }, (state) => {
-      refuseOlderNodes(state);
-      const older = state.operations.find(
-        (one) => isRunning(one) && one.kind === 'slots' && one.tableId === tableId,
+    return this.start({ kind: 'slots', tableId, slots }, (state) => {
+      requireSplitSupport(state);
+      const previous = state.operations.find(
+        (candidate) => isRunning(candidate) && candidate.kind === 'slots' && candidate.tableId === tableId,
       );
-      const operations = older && this.cancelled(state, older).operations;
-      const now = tableNamed(state, tableName)!;
-      const change = { putTable: asChosen(now), ...(operations && { operations }) };
-      return { groupIds: [], copies: Math.abs(slots - now.slots), change };
+      const operations = previous && this.planCancellation(state, previous).operations;
+      const current = findTable(state, tableName)!;
+      const change = { putTable: pinSlotCount(current), ...(operations && { operations }) };
+      return { groupIds: [], copies: Math.abs(slots - current.slots), change };
     });
   }
 
   /** Cancels the operation: no further move begins, and those under way finish. A node that was being drained takes copies again. */
   async cancel(id: number): Promise<Operation> {
     const state = await this.catalog.commit((current) => {
-      const operation = operationOf(current, id);
+      const operation = requireOperation(current, id);
       if (!isRunning(operation)) return undefined;
       const node = current.nodes.find(
         ({ nodeId }) => operation.kind === 'drain' && nodeId === operation.nodeId,
       );
-      return { ...this.cancelled(current, operation), ...(node && { putNode: active(node) }) };
+      return {
+        ...this.planCancellation(current, operation),
+        ...(node && { putNode: withoutDraining(node) }),
+      };
     });
-    return operationOf(state, id);
+    return requireOperation(state, id);
   }
 
   /** What is left to move, moves under way included. The figures never rise, even if the data grows or the plan changes meanwhile. */
-  leftOf(operation: Operation): Amount {
+  remainingWork(operation: Operation): Amount {
     if (!isRunning(operation)) {
-      this.least.delete(operation.id);
-      return this.leftNow(operation);
+      this.minRemaining.delete(operation.id);
+      return this.computeRemaining(operation);
     }
-    const now = this.leftNow(operation);
-    const before = this.least.get(operation.id) ?? operation;
-    const least = {
-      copies: Math.min(now.copies, before.copies),
-      keys: Math.min(now.keys, before.keys ?? 0),
-      bytes: Math.min(now.bytes, before.bytes ?? 0),
+    const current = this.computeRemaining(operation);
+    const before = this.minRemaining.get(operation.id) ?? operation;
+    const remaining = {
+      copies: Math.min(current.copies, before.copies),
+      keys: Math.min(current.keys, before.keys ?? 0),
+      bytes: Math.min(current.bytes, before.bytes ?? 0),
     };
-    this.least.set(operation.id, least);
-    return least;
+    this.minRemaining.set(operation.id, remaining);
+    return remaining;
   }
 
-  private leftNow(operation: Operation): Amount {
-    if (!isOfSlots(operation)) return this.amountOf(isRunning(operation) ? this.groupsLeft(operation) : []);
-    const table = this.catalog.reached().tables.find(({ tableId }) => tableId === operation.tableId);
-    const isOpen = table !== undefined && isRunning(operation);
-    return { copies: isOpen ? slotsLeft(operation, table) : 0, keys: 0, bytes: 0 };
+  private computeRemaining(operation: Operation): Amount {
+    if (!isSplitOrMergeOperation(operation))
+      return this.measure(isRunning(operation) ? this.remainingGroups(operation) : []);
+    const table = this.catalog.requireState().tables.find(({ tableId }) => tableId === operation.tableId);
+    const isPending = table !== undefined && isRunning(operation);
+    return { copies: isPending ? remainingSlotChanges(operation, table) : 0, keys: 0, bytes: 0 };
   }
 
   /** The groups of the copies that are left, one entry for each copy. */
-  private groupsLeft(operation: Operation): readonly number[] {
+  private remainingGroups(operation: Operation): readonly number[] {
     if (operation.kind === 'move') return [operation.groupId!];
-    const state = this.catalog.reached();
-    const groups = groupsOf(state);
+    const state = this.catalog.requireState();
+    const groups = allGroups(state);
     if (operation.kind === 'drain')
-      return idsOf(groups.filter((group) => countsOn(group, operation.nodeId!, this.view)));
+      return toGroupIds(groups.filter((group) => dependsOnNode(group, operation.nodeId!, this.view)));
     const changing = groups.filter((group) => this.isChanging(group.groupId, desiredNodeIds(group)));
-    return idsOf([...movesFor([operation], state, this.view).moves, ...changing]);
+    return toGroupIds([...planOperationMoves([operation], state, this.view).moves, ...changing]);
   }
 
-  private amountOf(groupIds: readonly number[]): Amount {
+  private measure(groupIds: readonly number[]): Amount {
     const reports = groupIds.map((groupId) => this.view.leaderOf(groupId)?.report);
     return {
       copies: groupIds.length,
@@ -246,19 +269,19 @@ export class Operations {
     return voters !== undefined && desired.some((nodeId) => !voters.some((voter) => voter.nodeId === nodeId));
   }
 
-  private async begin(wanted: Wanted, decide: (state: State) => Begun): Promise<Operation> {
-    await this.metadata.check();
+  private async start(goal: OperationGoal, decide: (state: State) => InitialWork): Promise<Operation> {
+    await this.metadataGuard.check();
     const state = await this.catalog.commit((current) => {
-      if (sameRunning(current.operations, wanted) !== undefined) return undefined;
+      if (findRunningOperation(current.operations, goal) !== undefined) return undefined;
       const { groupIds, change, ...amount } = decide(current);
       const id = current.cluster.nextOperationId ?? 1;
       const startedAtMs = this.env.wallMs();
       const operation: Operation = {
-        ...wanted,
+        ...goal,
         id,
         state: 'running',
         startedAtMs,
-        ...this.amountOf(groupIds),
+        ...this.measure(groupIds),
         ...amount,
       };
       return {
@@ -267,8 +290,8 @@ export class Operations {
         operations: withOperation(change.operations ?? current.operations, operation),
       };
     });
-    const operation = sameRunning(state.operations, wanted);
-    invariant(operation !== undefined, 'an operation is missing after its commit', { wanted });
+    const operation = findRunningOperation(state.operations, goal);
+    invariant(operation !== undefined, 'an operation is missing after its commit', { wanted: goal });
     this.env.log.info('operation begun', {
       id: operation.id,
       kind: operation.kind,
@@ -277,26 +300,26 @@ export class Operations {
     return operation;
   }
 
-  private cancelled({ operations }: State, operation: Operation): Change {
-    return { operations: withOperation(operations, ended(operation, 'cancelled', this.env.wallMs())) };
+  private planCancellation({ operations }: State, operation: Operation): Change {
+    return { operations: withOperation(operations, markEnded(operation, 'cancelled', this.env.wallMs())) };
   }
 }
 
 /** The fields of an operation that is only planned, and has not begun. */
-const SKETCH = { id: 0, state: 'running', copies: 0, startedAtMs: 0 } as const;
+const PLANNED_OPERATION = { id: 0, state: 'running', copies: 0, startedAtMs: 0 } as const;
 
-function idsOf(some: readonly { readonly groupId: number }[]): readonly number[] {
-  return some.map(({ groupId }) => groupId);
+function toGroupIds(items: readonly { readonly groupId: number }[]): readonly number[] {
+  return items.map(({ groupId }) => groupId);
 }
 
-function operationOf({ operations }: State, id: number): Operation {
-  const operation = operations.find((one) => one.id === id);
+function requireOperation({ operations }: State, id: number): Operation {
+  const operation = operations.find((candidate) => candidate.id === id);
   if (operation === undefined) throw new PmError('NOT_FOUND', `there is no operation ${id}`);
   return operation;
 }
 
-function recordOf(state: State, { nodeId, name }: NodeInfo): NodeRecord {
-  const record = state.nodes.find((one) => one.nodeId === nodeId);
+function requireNodeRecord(state: State, { nodeId, name }: NodeInfo): NodeRecord {
+  const record = state.nodes.find((candidate) => candidate.nodeId === nodeId);
   if (record === undefined) throw new PmError('NOT_FOUND', `node ${nodeId} (${name}) is gone already`);
   return record;
 }
@@ -305,6 +328,6 @@ function draining(node: NodeRecord): NodeRecord {
   return { ...node, draining: true };
 }
 
-function active({ draining: _over, ...node }: NodeRecord): NodeRecord {
+function withoutDraining({ draining: _draining, ...node }: NodeRecord): NodeRecord {
   return node;
 }

@@ -6,16 +6,16 @@ import type { Env } from '../../runtime/env.js';
 import type { State } from '../model.js';
 import type { NodesView } from '../nodes/removal.js';
 import type { SlotLoads } from '../nodes/slot-loads.js';
-import type { Planner, Step } from '../planner-loop.js';
+import type { PlannedAction, Planner } from '../planner-loop.js';
 import type { Move } from './move-plan.js';
-import { beginMoves, isDone, movesFor, notBegun } from './move-scheduling.js';
-import { ended, isOfSlots, isRunning, type Operation, withOperation } from './operation.js';
+import { isOperationDone, pendingMoves, planOperationMoves, startMoves } from './move-scheduling.js';
+import { isRunning, isSplitOrMergeOperation, markEnded, type Operation, withOperation } from './operation.js';
 
 /** Shortest time between two plans, as each looks at every slot. */
-const PLAN_EVERY_MS = 2000;
+const PLAN_INTERVAL_MS = 2000;
 
-export class Mover implements Planner {
-  readonly waiting = 'copies are not moved yet';
+export class ReplicaMover implements Planner {
+  readonly failureMessage = 'copies are not moved yet';
   readonly isUrgent = false;
   private planned: readonly Move[] = [];
   /** Ids of the operations that the plan is for. */
@@ -27,40 +27,40 @@ export class Mover implements Planner {
     private readonly view: NodesView & { readonly loads: Pick<SlotLoads, 'hold' | 'release'> },
   ) {}
 
-  next(state: State): Step | undefined {
-    const running = movesOf(state).filter(isRunning);
+  next(state: State): PlannedAction | undefined {
+    const running = replicaMoveOperations(state).filter(isRunning);
     if (running.length === 0) return void this.view.loads.release();
     if (running.some(({ kind }) => kind === 'rebalance')) this.view.loads.hold(this.env.monotonicMs());
-    this.planned = notBegun(this.planned, state, this.view);
+    this.planned = pendingMoves(this.planned, state, this.view);
     if (this.isPlanDue(running)) {
-      const done = running.find((operation) => isDone(operation, state, this.view));
-      if (done !== undefined) return this.endOf(done, state);
-      this.plannedFor = idsOf(running);
+      const done = running.find((operation) => isOperationDone(operation, state, this.view));
+      if (done !== undefined) return this.complete(done, state);
+      this.plannedFor = joinIds(running);
       this.plannedAtMs = this.env.monotonicMs();
-      this.planned = movesFor(running, state, this.view).moves;
+      this.planned = planOperationMoves(running, state, this.view).moves;
     }
-    const change = this.planned.length > 0 ? beginMoves(this.planned, state, this.view) : undefined;
+    const change = this.planned.length > 0 ? startMoves(this.planned, state, this.view) : undefined;
     return change && { change };
   }
 
   private isPlanDue(running: readonly Operation[]): boolean {
-    if (idsOf(running) !== this.plannedFor) return true;
-    return this.planned.length === 0 && this.env.monotonicMs() - this.plannedAtMs >= PLAN_EVERY_MS;
+    if (joinIds(running) !== this.plannedFor) return true;
+    return this.planned.length === 0 && this.env.monotonicMs() - this.plannedAtMs >= PLAN_INTERVAL_MS;
   }
 
-  private endOf(operation: Operation, { operations }: State): Step {
+  private complete(operation: Operation, { operations }: State): PlannedAction {
     const { id, kind } = operation;
     return {
-      change: { operations: withOperation(operations, ended(operation, 'done', this.env.wallMs())) },
-      done: ['operation done', { id, kind }],
+      change: { operations: withOperation(operations, markEnded(operation, 'done', this.env.wallMs())) },
+      successLog: ['operation done', { id, kind }],
     };
   }
 }
 
-function idsOf(operations: readonly Operation[]): string {
+function joinIds(operations: readonly Operation[]): string {
   return operations.map(({ id }) => id).join();
 }
 
-function movesOf({ operations }: State): readonly Operation[] {
-  return operations.filter((one) => !isOfSlots(one));
+function replicaMoveOperations({ operations }: State): readonly Operation[] {
+  return operations.filter((operation) => !isSplitOrMergeOperation(operation));
 }

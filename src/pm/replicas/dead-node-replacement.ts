@@ -8,69 +8,73 @@
  */
 import type { Env } from '../../runtime/env.js';
 import { PmError } from '../errors.js';
-import { type Change, groupsOf, type State } from '../model.js';
-import { countsOn, type NodesView, replacementIn, tablesDesiring } from '../nodes/removal.js';
-import type { Planner, Step } from '../planner-loop.js';
+import { allGroups, type Change, type State } from '../model.js';
+import { dependsOnNode, type NodesView, planReplacementInTable, tablesPlacedOn } from '../nodes/removal.js';
+import type { PlannedAction, Planner } from '../planner-loop.js';
 import { replicasByNode } from '../replica-placement.js';
-import { refuseWithoutMajority } from './quorum.js';
+import { rejectIfQuorumLost } from './quorum.js';
 
-export class Repairs implements Planner {
-  readonly waiting = 'replicas of a lost node are not made anew yet';
+export class DeadNodeReplacer implements Planner {
+  readonly failureMessage = 'replicas of a lost node are not made anew yet';
   readonly isUrgent = false;
-  private away: { readonly nodeId: number; readonly sinceMs: number } | undefined;
+  private downNode: { readonly nodeId: number; readonly sinceMs: number } | undefined;
 
   constructor(
     private readonly env: Pick<Env, 'monotonicMs'>,
     /** How long a node must be down. 0: never replace it. */
-    private readonly afterMs: number,
+    private readonly replaceAfterMs: number,
     private readonly view: NodesView,
   ) {}
 
-  next(state: State): Step | undefined {
-    const nodeId = this.afterMs === 0 ? undefined : this.lostNode(state);
+  next(state: State): PlannedAction | undefined {
+    const nodeId = this.replaceAfterMs === 0 ? undefined : this.findDeadNode(state);
     if (nodeId === undefined) return undefined;
-    refuseWithoutMajority(state, this.view, (group) => countsOn(group, nodeId, this.view));
+    rejectIfQuorumLost(state, this.view, (group) => dependsOnNode(group, nodeId, this.view));
     const change = this.nextReplacement(state, nodeId);
     const table = change?.putTable?.name;
-    return change && { change, done: ['replicas of a lost node are made anew on others', { nodeId, table }] };
+    return (
+      change && { change, successLog: ['replicas of a lost node are made anew on others', { nodeId, table }] }
+    );
   }
 
-  forget(): void {
-    this.away = undefined;
+  reset(): void {
+    this.downNode = undefined;
   }
 
   /** A table that has no machine to spare doesn't hold up the others. Its refusal is thrown when only such tables are left. */
   private nextReplacement(state: State, nodeId: number): Change | undefined {
     const successor = this.findSuccessor(state, nodeId);
-    let refusal: PmError | undefined;
-    for (const table of tablesDesiring(state, nodeId)) {
+    let rejection: PmError | undefined;
+    for (const table of tablesPlacedOn(state, nodeId)) {
       try {
-        return replacementIn(table, state, nodeId, successor, this.view);
-      } catch (why) {
-        if (!(why instanceof PmError)) throw why;
-        refusal ??= why;
+        return planReplacementInTable(table, state, nodeId, successor, this.view);
+      } catch (error) {
+        if (!(error instanceof PmError)) throw error;
+        rejection ??= error;
       }
     }
-    if (refusal !== undefined) throw refusal;
+    if (rejection !== undefined) throw rejection;
     return undefined;
   }
 
-  /** The node to replace: one that has a successor, or the only one with replicas that is down, once it has been down for `afterMs`. */
-  private lostNode(state: State): number | undefined {
+  /** The node to replace: one that has a successor, or the only one with replicas that is down, once it has been down for `replaceAfterMs`. */
+  private findDeadNode(state: State): number | undefined {
     const nowMs = this.env.monotonicMs();
-    const held = replicasByNode(groupsOf(state));
-    const away = state.nodes
+    const replicasPerNode = replicasByNode(allGroups(state));
+    const downNodeIds = state.nodes
       .map(({ nodeId }) => nodeId)
-      .filter((id) => held.has(id) && !this.view.isAlive(id));
-    const lost = away.length === 1 ? away[0] : undefined;
-    if (this.away !== undefined && this.away.nodeId !== lost) {
-      const wasLostBefore = away.includes(this.away.nodeId) && nowMs - this.away.sinceMs >= this.afterMs / 2;
-      if (!wasLostBefore) this.forget();
+      .filter((id) => replicasPerNode.has(id) && !this.view.isAlive(id));
+    const onlyDownNodeId = downNodeIds.length === 1 ? downNodeIds[0] : undefined;
+    if (this.downNode !== undefined && this.downNode.nodeId !== onlyDownNodeId) {
+      const keepsTimer =
+        downNodeIds.includes(this.downNode.nodeId) &&
+        nowMs - this.downNode.sinceMs >= this.replaceAfterMs / 2;
+      if (!keepsTimer) this.reset();
     }
-    const succeeded = away.find((id) => this.findSuccessor(state, id) !== undefined);
-    if (succeeded !== undefined || lost === undefined) return succeeded;
-    this.away ??= { nodeId: lost, sinceMs: nowMs };
-    return nowMs - this.away.sinceMs >= this.afterMs ? lost : undefined;
+    const supersededNodeId = downNodeIds.find((id) => this.findSuccessor(state, id) !== undefined);
+    if (supersededNodeId !== undefined || onlyDownNodeId === undefined) return supersededNodeId;
+    this.downNode ??= { nodeId: onlyDownNodeId, sinceMs: nowMs };
+    return nowMs - this.downNode.sinceMs >= this.replaceAfterMs ? onlyDownNodeId : undefined;
   }
 
   /**
@@ -79,9 +83,9 @@ export class Repairs implements Planner {
    */
   private findSuccessor({ nodes }: State, nodeId: number): number | undefined {
     const { name, host, peerPort } = nodes.find((node) => node.nodeId === nodeId)!;
-    const namesakes = nodes.filter((node) => node.name === name && this.view.isAlive(node.nodeId));
-    const atAddress = namesakes.find((node) => node.host === host && node.peerPort === peerPort);
-    const [only] = namesakes.length === 1 ? namesakes : [];
+    const sameName = nodes.filter((node) => node.name === name && this.view.isAlive(node.nodeId));
+    const atAddress = sameName.find((node) => node.host === host && node.peerPort === peerPort);
+    const [only] = sameName.length === 1 ? sameName : [];
     return atAddress?.nodeId ?? (only !== undefined && only.nodeId > nodeId ? only.nodeId : undefined);
   }
 }

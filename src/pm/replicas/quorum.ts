@@ -7,7 +7,7 @@
 
 import { desiredMembers, hasMember } from '../../cluster/group-members.js';
 import type {
-  DamagedMember,
+  CorruptMember,
   GroupInfo,
   GroupMember,
   NodeInfo,
@@ -18,125 +18,132 @@ import { invariant } from '../../util/assert.js';
 import { PmError } from '../errors.js';
 import type { State } from '../model.js';
 import type { LeaderView } from '../nodes/registry.js';
-import { recoveryCommand } from './recovery-advice.js';
+import { recoveryAdvice } from './recovery-advice.js';
 
 const NO_MEMBERS: ReportedConfiguration = { voters: [], learners: [], joint: false };
 
 /** What nodes have reported, those that are down included. */
-export interface CopiesView {
+export interface ReplicasView {
   isAlive(nodeId: number): boolean;
   leaderOf(groupId: number): LeaderView | undefined;
   replicaOf(nodeId: number, groupId: number): ReplicaReport | undefined;
-  damageOf(nodeId: number, groupId: number): DamagedMember | undefined;
+  getCorruption(nodeId: number, groupId: number): CorruptMember | undefined;
   /** Nodes that last reported a replica of the group. */
-  holdersOf(groupId: number): readonly number[];
+  nodesWithReplica(groupId: number): readonly number[];
 }
 
-export interface Copy {
+export interface ReportedReplica {
   readonly member: GroupMember;
   readonly report: ReplicaReport;
 }
 
-export interface Quorum {
+export interface QuorumStatus {
   /** The group's voters; while they are being changed, the old and the new ones. */
   readonly voters: readonly GroupMember[];
   /** The voters that can vote now. */
-  readonly living: readonly GroupMember[];
+  readonly liveVoters: readonly GroupMember[];
   readonly hasMajority: boolean;
 }
 
-export function quorumOf(group: GroupInfo, view: CopiesView): Quorum {
+export function quorumStatus(group: GroupInfo, view: ReplicasView): QuorumStatus {
   const { recovery } = group;
   // Only the survivor leaves given-up members out of its quorum: for all other copies they are voters that are down.
-  const goesOnAlone = recovery !== undefined && canBeCountedOn(group, recovery.survivor.nodeId, view);
-  const isThere = (member: GroupMember): boolean =>
-    !isGivenUp(group, member) && canBeCountedOn(group, member.nodeId, view);
-  const setsOf = ({ voters, votersOutgoing = [] }: ReportedConfiguration): readonly GroupMember[][] =>
-    [voters, votersOutgoing].map((set) => set.filter((member) => !goesOnAlone || !isGivenUp(group, member)));
+  const isForcedSingleVoter =
+    recovery !== undefined && hasUsableReplica(group, recovery.survivor.nodeId, view);
+  const canVote = (member: GroupMember): boolean =>
+    !isAbandoned(group, member) && hasUsableReplica(group, member.nodeId, view);
+  const voterSets = ({ voters, votersOutgoing = [] }: ReportedConfiguration): readonly GroupMember[][] =>
+    [voters, votersOutgoing].map((set) =>
+      set.filter((member) => !isForcedSingleVoter || !isAbandoned(group, member)),
+    );
   const hasMajorityIn = (configuration: ReportedConfiguration): boolean =>
-    setsOf(configuration).every((set) => set.length === 0 || set.filter(isThere).length * 2 > set.length);
-  const newest = configurationOf(group, view);
+    voterSets(configuration).every((set) => set.length === 0 || set.filter(canVote).length * 2 > set.length);
+  const newest = latestConfiguration(group, view);
   // Copies vote by the configuration that they have applied. A lost leader may have been the only one that had applied the newest.
-  const living = configurationOf(group, view, (nodeId) => canBeCountedOn(group, nodeId, view));
-  const all = setsOf(newest)
+  const liveConfiguration = latestConfiguration(group, view, (nodeId) =>
+    hasUsableReplica(group, nodeId, view),
+  );
+  const all = voterSets(newest)
     .flat()
-    .filter((member, at, some) => some.findIndex((one) => isSame(one, member)) === at);
-  const hasMajority = hasMajorityIn(newest) && hasMajorityIn(living);
-  return { voters: all, living: all.filter(isThere), hasMajority };
+    .filter((member, at, list) => list.findIndex((candidate) => isSameMember(candidate, member)) === at);
+  const hasMajority = hasMajorityIn(newest) && hasMajorityIn(liveConfiguration);
+  return { voters: all, liveVoters: all.filter(canVote), hasMajority };
 }
 
 /** All copies of the group that nodes have reported, except those that were given up. */
-export function copiesOf(group: GroupInfo, view: CopiesView): readonly Copy[] {
+export function reportedReplicas(group: GroupInfo, view: ReplicasView): readonly ReportedReplica[] {
   // Followers of earlier versions don't report which members they are.
-  const newest = everyMember(configurationOf(group, view));
-  return reportsOf(group, view).flatMap(([nodeId, report]): readonly Copy[] => {
-    const members = report.configuration === undefined ? newest : everyMember(report.configuration);
-    const member = members.find((one) => one.nodeId === nodeId);
-    return member === undefined || isGivenUp(group, member) ? [] : [{ member, report }];
+  const newest = allMembers(latestConfiguration(group, view));
+  return replicaReports(group, view).flatMap(([nodeId, report]): readonly ReportedReplica[] => {
+    const members = report.configuration === undefined ? newest : allMembers(report.configuration);
+    const member = members.find((candidate) => candidate.nodeId === nodeId);
+    return member === undefined || isAbandoned(group, member) ? [] : [{ member, report }];
   });
 }
 
 /** The living, undamaged copies that the slot could be recovered from. A write that none of them has is lost. */
-export function copiesLeft(group: GroupInfo, view: CopiesView): readonly Copy[] {
-  const { voters } = quorumOf(group, view);
+export function survivingReplicas(group: GroupInfo, view: ReplicasView): readonly ReportedReplica[] {
+  const { voters } = quorumStatus(group, view);
   // An empty learner had not caught up yet, and is left out. An empty voter counts: the group may never have had an entry.
-  return copiesOf(group, view).filter(
+  return reportedReplicas(group, view).filter(
     ({ member, report }) =>
-      canBeCountedOn(group, member.nodeId, view) && (report.lastIndex > 0 || hasMember(voters, member)),
+      hasUsableReplica(group, member.nodeId, view) && (report.lastIndex > 0 || hasMember(voters, member)),
   );
 }
 
 /** Whether the group has lost its majority, but not all of its copies. */
-export function isRecoverable(group: GroupInfo, view: CopiesView): boolean {
-  return !quorumOf(group, view).hasMajority && copiesLeft(group, view).length > 0;
+export function isRecoverable(group: GroupInfo, view: ReplicasView): boolean {
+  return !quorumStatus(group, view).hasMajority && survivingReplicas(group, view).length > 0;
 }
 
-export function everyMember(configuration: ReportedConfiguration): readonly GroupMember[] {
+export function allMembers(configuration: ReportedConfiguration): readonly GroupMember[] {
   const { voters, votersOutgoing = [], learners } = configuration;
   return [...voters, ...votersOutgoing, ...learners];
 }
 
-function canBeCountedOn({ groupId }: GroupInfo, nodeId: number, view: CopiesView): boolean {
-  return view.isAlive(nodeId) && view.damageOf(nodeId, groupId) === undefined;
+function hasUsableReplica({ groupId }: GroupInfo, nodeId: number, view: ReplicasView): boolean {
+  return view.isAlive(nodeId) && view.getCorruption(nodeId, groupId) === undefined;
 }
 
 /**
  * Refuses to move, replace or remove copies while a slot has lost its majority: it could not change its members, and its last copy may be on the node
- * in question. A slot without any copy has nothing left to lose. `isMeant` picks the slots that matter.
+ * in question. A slot without any copy has nothing left to lose. `isAffected` picks the slots that matter.
  */
-export function refuseWithoutMajority(
+export function rejectIfQuorumLost(
   { tables, nodes }: State,
-  view: CopiesView,
-  isMeant: (group: GroupInfo) => boolean = () => true,
+  view: ReplicasView,
+  isAffected: (group: GroupInfo) => boolean = () => true,
 ): void {
   for (const { name, groups } of tables) {
-    const slot = groups.findIndex((group) => isMeant(group) && isRecoverable(group, view));
+    const slot = groups.findIndex((group) => isAffected(group) && isRecoverable(group, view));
     if (slot < 0) continue;
-    const { voters, living } = quorumOf(groups[slot]!, view);
-    const away = voters.filter((voter) => !living.includes(voter));
-    const why = `slot ${slot} of ${name} has no majority, ${living.length} of ${voters.length} copies`;
-    const help = `start ${namesOf(away, nodes)} again, or if that is lost for good: ${recoveryCommand(name, nodes, view)}`;
-    throw new PmError('FAILED_PRECONDITION', `${why}: ${help}`);
+    const { voters, liveVoters } = quorumStatus(groups[slot]!, view);
+    const unavailable = voters.filter((voter) => !liveVoters.includes(voter));
+    const reason = `slot ${slot} of ${name} has no majority, ${liveVoters.length} of ${voters.length} copies`;
+    const help = `start ${formatNodeNames(unavailable, nodes)} again, or if that is lost for good: ${recoveryAdvice(name, nodes, view)}`;
+    throw new PmError('FAILED_PRECONDITION', `${reason}: ${help}`);
   }
 }
 
-export function namesOf(members: readonly GroupMember[], nodes: readonly NodeInfo[]): string {
-  const named = members.map(({ nodeId }) => nodes.find((node) => node.nodeId === nodeId)?.name ?? 'a node');
-  return [...named.slice(0, -2), named.slice(-2).join(' or ')].join(', ');
+export function formatNodeNames(members: readonly GroupMember[], nodes: readonly NodeInfo[]): string {
+  const names = members.map(({ nodeId }) => nodes.find((node) => node.nodeId === nodeId)?.name ?? 'a node');
+  return [...names.slice(0, -2), names.slice(-2).join(' or ')].join(', ');
 }
 
-function configurationOf(
+function latestConfiguration(
   group: GroupInfo,
-  view: CopiesView,
-  counts: (nodeId: number) => boolean = () => true,
+  view: ReplicasView,
+  includeNode: (nodeId: number) => boolean = () => true,
 ): ReportedConfiguration {
-  const led = view.leaderOf(group.groupId)?.report.configuration;
-  if (led !== undefined) return led;
+  const leaderConfiguration = view.leaderOf(group.groupId)?.report.configuration;
+  if (leaderConfiguration !== undefined) return leaderConfiguration;
   let newest: ReplicaReport | undefined;
-  for (const [nodeId, report] of reportsOf(group, view)) {
-    if (!counts(nodeId)) continue;
-    const self = everyMember(report.configuration ?? NO_MEMBERS).find((one) => one.nodeId === nodeId);
-    if (self === undefined || isGivenUp(group, self)) continue;
+  for (const [nodeId, report] of replicaReports(group, view)) {
+    if (!includeNode(nodeId)) continue;
+    const self = allMembers(report.configuration ?? NO_MEMBERS).find(
+      (candidate) => candidate.nodeId === nodeId,
+    );
+    if (self === undefined || isAbandoned(group, self)) continue;
     if (report.appliedIndex >= (newest?.appliedIndex ?? 0)) newest = report;
   }
   const reported = newest?.configuration;
@@ -144,18 +151,21 @@ function configurationOf(
   return { ...NO_MEMBERS, voters: desiredMembers(group) };
 }
 
-function reportsOf({ groupId }: GroupInfo, view: CopiesView): readonly (readonly [number, ReplicaReport])[] {
-  return view.holdersOf(groupId).map((nodeId) => {
+function replicaReports(
+  { groupId }: GroupInfo,
+  view: ReplicasView,
+): readonly (readonly [number, ReplicaReport])[] {
+  return view.nodesWithReplica(groupId).map((nodeId) => {
     const report = view.replicaOf(nodeId, groupId);
     invariant(report !== undefined, 'a holder of a group has reported no replica', { nodeId, groupId });
     return [nodeId, report] as const;
   });
 }
 
-function isGivenUp({ recovery }: GroupInfo, member: GroupMember): boolean {
+function isAbandoned({ recovery }: GroupInfo, member: GroupMember): boolean {
   return recovery !== undefined && hasMember(recovery.givenUp, member);
 }
 
-function isSame(one: GroupMember, other: GroupMember): boolean {
-  return one.nodeId === other.nodeId && one.incarnation === other.incarnation;
+function isSameMember(a: GroupMember, b: GroupMember): boolean {
+  return a.nodeId === b.nodeId && a.incarnation === b.incarnation;
 }

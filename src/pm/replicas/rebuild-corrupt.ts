@@ -7,28 +7,28 @@
  */
 import { desiredMembers, hasMember, INCARNATION_MAX } from '../../cluster/group-members.js';
 import { isLostCommits } from '../../cluster/lost-commits.js';
-import type { DamagedMember, GroupInfo, GroupMember } from '../../cluster/topology.js';
+import type { CorruptMember, GroupInfo, GroupMember } from '../../cluster/topology.js';
 import type { State } from '../model.js';
 import type { LeaderView } from '../nodes/registry.js';
-import type { Planner, Step } from '../planner-loop.js';
+import type { PlannedAction, Planner } from '../planner-loop.js';
 
 /** What the nodes report. */
-export interface RenewalView {
+export interface CorruptionView {
   /** Nodes that report a damaged member. */
-  readonly damagedNodeIds: readonly number[];
+  readonly corruptNodeIds: readonly number[];
   isAlive(nodeId: number): boolean;
   leaderOf(groupId: number): LeaderView | undefined;
-  damageOf(nodeId: number, groupId: number): DamagedMember | undefined;
+  getCorruption(nodeId: number, groupId: number): CorruptMember | undefined;
 }
 
-export function renewals(view: RenewalView): Planner {
+export function corruptReplicaPlanner(view: CorruptionView): Planner {
   return {
-    waiting: 'damaged members are not replaced yet',
+    failureMessage: 'damaged members are not replaced yet',
     isUrgent: true,
     next(state) {
-      for (const nodeId of view.damagedNodeIds) {
-        const step = renewalOf(state, nodeId, view);
-        if (step !== undefined) return step;
+      for (const nodeId of view.corruptNodeIds) {
+        const action = planRebuild(state, nodeId, view);
+        if (action !== undefined) return action;
       }
       return undefined;
     },
@@ -36,27 +36,27 @@ export function renewals(view: RenewalView): Planner {
 }
 
 /** The step that replaces the node's damaged members in the first table where that is safe. */
-function renewalOf(state: State, nodeId: number, view: RenewalView): Step | undefined {
+function planRebuild(state: State, nodeId: number, view: CorruptionView): PlannedAction | undefined {
   for (const table of state.tables) {
-    let renewed = 0;
+    let rebuildCount = 0;
     const groups = table.groups.map((group) => {
-      const damaged = view.damageOf(nodeId, group.groupId);
-      if (damaged === undefined || !isToBeRenewed(group, { nodeId, ...damaged }, view)) return group;
+      const corruption = view.getCorruption(nodeId, group.groupId);
+      if (corruption === undefined || !canRebuildSafely(group, { nodeId, ...corruption }, view)) return group;
       // Such a replica may hold the last copy of acknowledged writes.
-      if (isLostCommits(damaged.why)) return group;
-      renewed++;
-      return withRenewed(group, nodeId);
+      if (isLostCommits(corruption.why)) return group;
+      rebuildCount++;
+      return withNewIncarnation(group, nodeId);
     });
-    if (renewed > 0)
+    if (rebuildCount > 0)
       return {
         change: { putTable: { ...table, groups } },
-        done: ['damaged members are replaced', { nodeId, members: renewed }],
+        successLog: ['damaged members are replaced', { nodeId, members: rebuildCount }],
       };
   }
   return undefined;
 }
 
-function isToBeRenewed(group: GroupInfo, member: GroupMember, view: RenewalView): boolean {
+function canRebuildSafely(group: GroupInfo, member: GroupMember, view: CorruptionView): boolean {
   if (!hasMember(desiredMembers(group), member)) return false;
   if ((group.nextIncarnation ?? 1) >= INCARNATION_MAX) return false;
   const leader = view.leaderOf(group.groupId);
@@ -64,12 +64,12 @@ function isToBeRenewed(group: GroupInfo, member: GroupMember, view: RenewalView)
   const voters = leader.report.configuration?.voters ?? [];
   const others = voters.filter((voter) => voter.nodeId !== member.nodeId);
   const healthy = others.filter(
-    ({ nodeId }) => view.isAlive(nodeId) && view.damageOf(nodeId, group.groupId) === undefined,
+    ({ nodeId }) => view.isAlive(nodeId) && view.getCorruption(nodeId, group.groupId) === undefined,
   );
   return healthy.length * 2 > others.length;
 }
 
-function withRenewed(group: GroupInfo, nodeId: number): GroupInfo {
+function withNewIncarnation(group: GroupInfo, nodeId: number): GroupInfo {
   const incarnation = group.nextIncarnation ?? 1;
   const members = desiredMembers(group).map((member) =>
     member.nodeId === nodeId ? { nodeId, incarnation } : member,

@@ -3,14 +3,14 @@ import { MANAGER_TABLE } from '../../cluster/manager-table.js';
 import type { NodeInfo } from '../../cluster/topology.js';
 import { hostPort } from '../../rpc/security/credentials.js';
 
-export function recoveryCommand(
+export function recoveryAdvice(
   table: string,
   nodes: readonly NodeInfo[],
   view: { isAlive(nodeId: number): boolean },
 ): string {
   if (table !== MANAGER_TABLE) return `talus slot recover ${table} --unsafe`;
-  const survivor = nodes.find(({ nodeId }) => view.isAlive(nodeId));
-  const from = survivor === undefined ? '<host:peer-port>' : hostPort(survivor.host, survivor.peerPort);
+  const liveNode = nodes.find(({ nodeId }) => view.isAlive(nodeId));
+  const from = liveNode === undefined ? '<host:peer-port>' : hostPort(liveNode.host, liveNode.peerPort);
   const lost = new Set(nodes.filter(({ nodeId }) => !view.isAlive(nodeId)).map(({ name }) => name));
   const without = lost.size === 0 ? '' : ` --without ${[...lost].join(',')}`;
   return `before any other recovery, run talus pm recover --in-nodes --from-nodes ${from}${without}`;

@@ -6,10 +6,10 @@
 
 import type { TableInfo } from '../../cluster/topology.js';
 import { invariant } from '../../util/assert.js';
-import { groupsOf, type NodeRecord, type State, takesCopies } from '../model.js';
-import { placesOf, replicasByNode } from '../replica-placement.js';
+import { acceptsReplicas, allGroups, type NodeRecord, type State } from '../model.js';
+import { countMachines, replicasByNode } from '../replica-placement.js';
 
-interface NodesAlive {
+interface NodeLiveness {
   isAlive(nodeId: number): boolean;
 }
 
@@ -17,44 +17,55 @@ interface NodesAlive {
  * How many copies fit on these machines. Two machines get two, so that losing one loses no data; more get an odd number, as an even one survives no
  * more failures.
  */
-export function copiesFor(wanted: number, machines: number): number {
+export function feasibleReplicaCount(wanted: number, machines: number): number {
   if (machines >= wanted) return wanted;
   return machines <= 2 ? machines : machines - ((machines + 1) % 2);
 }
 
-export interface Homes {
+export interface PlacementCandidates {
   readonly nodes: readonly NodeRecord[];
-  readonly copies: number;
+  readonly replicaCount: number;
 }
 
 /**
  * Nodes for a new table's slots: all that are alive and not draining, plus some that are down if those are on too few machines. A node that is down
  * and holds no copy is left out: it may be lost, and have been replaced.
  */
-export function homesFor(wanted: number, state: State, view: NodesAlive): Homes {
+export function placementCandidates(wanted: number, state: State, view: NodeLiveness): PlacementCandidates {
   const { nodes } = state;
-  const held = replicasByNode(groupsOf(state));
-  const homes = nodes.filter((node) => takesCopies(node, view));
-  const away = nodes.filter(
-    (node) => node.draining !== true && !view.isAlive(node.nodeId) && held.has(node.nodeId),
+  const replicasPerNode = replicasByNode(allGroups(state));
+  const candidates = nodes.filter((node) => acceptsReplicas(node, view));
+  const downNodes = nodes.filter(
+    (node) => node.draining !== true && !view.isAlive(node.nodeId) && replicasPerNode.has(node.nodeId),
   );
-  const here = placesOf(homes);
+  const liveMachines = countMachines(candidates);
   // With at most `2 * here - 1` copies, those on living machines are a majority.
-  const copies = copiesFor(wanted, Math.min(placesOf([...homes, ...away]), 2 * here - 1));
-  for (const node of away) {
-    if (placesOf(homes) >= copies) break;
-    if (placesOf([...homes, node]) > placesOf(homes)) homes.push(node);
+  const replicaCount = feasibleReplicaCount(
+    wanted,
+    Math.min(countMachines([...candidates, ...downNodes]), 2 * liveMachines - 1),
+  );
+  for (const node of downNodes) {
+    if (countMachines(candidates) >= replicaCount) break;
+    if (countMachines([...candidates, node]) > countMachines(candidates)) candidates.push(node);
   }
-  invariant(placesOf(homes) >= copies, 'more copies than machines for them', { copies, homes: homes.length });
-  return { nodes: homes, copies };
+  invariant(countMachines(candidates) >= replicaCount, 'more copies than machines for them', {
+    copies: replicaCount,
+    homes: candidates.length,
+  });
+  return { nodes: candidates, replicaCount };
 }
 
 /** The desired number of copies. The larger field counts: a PM of an earlier version raises `replicas` and leaves `replicasWanted` as it was. */
-export function wantedCopies({ replicas, replicasWanted = 0 }: TableInfo): number {
+export function targetReplicaCount({ replicas, replicasWanted = 0 }: TableInfo): number {
   return Math.max(replicas, replicasWanted);
 }
 
 /** The fields of a table's record that hold its numbers of copies. */
-export function withCopies(wanted: number, copies: number): Pick<TableInfo, 'replicas' | 'replicasWanted'> {
-  return copies < wanted ? { replicas: copies, replicasWanted: wanted } : { replicas: copies };
+export function replicaCountFields(
+  wanted: number,
+  replicaCount: number,
+): Pick<TableInfo, 'replicas' | 'replicasWanted'> {
+  return replicaCount < wanted
+    ? { replicas: replicaCount, replicasWanted: wanted }
+    : { replicas: replicaCount };
 }

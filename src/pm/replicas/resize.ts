@@ -10,10 +10,10 @@
 import { invariant } from '../../util/assert.js';
 import {
   type Candidate,
-  candidatesOf,
-  isBetter,
-  isOnMachineOf,
+  isBetterCandidate,
   type PlacementNode,
+  sharesMachineWithAny,
+  toCandidates,
 } from '../replica-placement.js';
 
 export interface ResizeNode extends PlacementNode {
@@ -31,69 +31,75 @@ export interface ResizeRequest {
 export interface ResizeSet {
   readonly nodeIds: readonly number[];
   /** Members that have no vote yet. */
-  readonly absent: readonly number[];
+  readonly nonVoters: readonly number[];
   /** How many members this slot shall have, where that differs from the others. */
   readonly replicas?: number;
 }
 
 /** A slot's set while it is planned. */
-interface Draft {
+interface DraftSet {
   readonly members: Candidate[];
-  /** The nodes among which `evenOut` may swap: for a growing slot the living non-members, else its living members that have a vote. */
-  readonly choice: readonly Candidate[];
+  /** The nodes among which `balanceOnePath` may swap: for a growing slot the living non-members, else its living members that have a vote. */
+  readonly eligible: readonly Candidate[];
 }
 
 /** The nodes of each slot afterwards: members that stay in their old order, then new ones. */
 export function planResize(request: ResizeRequest): readonly (readonly number[])[] {
-  const candidates = candidatesOf(request.nodes);
+  const candidates = toCandidates(request.nodes);
   const alive = new Set(request.nodes.filter((node) => node.alive).map(({ nodeId }) => nodeId));
-  const living = candidates.filter(({ nodeId }) => alive.has(nodeId));
+  const liveCandidates = candidates.filter(({ nodeId }) => alive.has(nodeId));
   const byId = new Map(candidates.map((candidate) => [candidate.nodeId, candidate]));
-  const sets = request.sets.map((set) => set.nodeIds.map((nodeId) => memberOf(byId, nodeId)));
-  for (const set of sets) for (const [at, member] of set.entries()) join(member, set.slice(0, at));
-  const drafts = sets.map((set, slot): Draft => {
+  const sets = request.sets.map((set) => set.nodeIds.map((nodeId) => requireCandidate(byId, nodeId)));
+  for (const set of sets) for (const [at, member] of set.entries()) countReplica(member, set.slice(0, at));
+  const drafts = sets.map((set, slot): DraftSet => {
     const members = [...set];
-    const { absent: withoutVote, replicas = request.replicas } = request.sets[slot]!;
-    const absent = new Set(withoutVote);
-    const lasting = set.filter(({ nodeId }) => alive.has(nodeId) && !absent.has(nodeId));
-    const choice = set.length < replicas ? living.filter((candidate) => !set.includes(candidate)) : lasting;
-    while (members.length < replicas) add(members, choice);
-    while (members.length > replicas) drop(members, [(id) => !alive.has(id), (id) => absent.has(id)]);
-    return { members, choice };
+    const { nonVoters: nonVoterIds, replicas = request.replicas } = request.sets[slot]!;
+    const nonVoters = new Set(nonVoterIds);
+    const liveVoters = set.filter(({ nodeId }) => alive.has(nodeId) && !nonVoters.has(nodeId));
+    const eligible =
+      set.length < replicas ? liveCandidates.filter((candidate) => !set.includes(candidate)) : liveVoters;
+    while (members.length < replicas) addMember(members, eligible);
+    while (members.length > replicas)
+      removeMember(members, [(id) => !alive.has(id), (id) => nonVoters.has(id)]);
+    return { members, eligible };
   });
-  const waysMax = drafts.length * request.replicas;
-  for (let ways = 0; ways < waysMax && evenOut(candidates, drafts); ways++) {}
+  const pathsMax = drafts.length * request.replicas;
+  for (let paths = 0; paths < pathsMax && balanceOnePath(candidates, drafts); paths++) {}
   return drafts.map(({ members }) => members.map(({ nodeId }) => nodeId));
 }
 
-function memberOf(byId: ReadonlyMap<number, Candidate>, nodeId: number): Candidate {
+function requireCandidate(byId: ReadonlyMap<number, Candidate>, nodeId: number): Candidate {
   const member = byId.get(nodeId);
   invariant(member !== undefined, 'a member that is no node', { nodeId });
   return member;
 }
 
-function add(members: Candidate[], choice: readonly Candidate[]): void {
-  const rest = choice.filter(
-    (candidate) => !members.includes(candidate) && !isOnMachineOf(candidate, members),
+function addMember(members: Candidate[], eligible: readonly Candidate[]): void {
+  const allowed = eligible.filter(
+    (candidate) => !members.includes(candidate) && !sharesMachineWithAny(candidate, members),
   );
-  invariant(rest.length > 0, 'more replicas than machines', { members: members.length });
-  const best = rest.reduce((one, other) => (isBetter(other, one, members) ? other : one));
+  invariant(allowed.length > 0, 'more replicas than machines', { members: members.length });
+  const best = allowed.reduce((current, other) =>
+    isBetterCandidate(other, current, members) ? other : current,
+  );
   members.push(best);
-  join(best, members);
+  countReplica(best, members);
 }
 
 /** Removes the worst-placed member among those that the first matching reason picks, or among all if no reason matches. */
-function drop(members: Candidate[], reasons: readonly ((nodeId: number) => boolean)[]): void {
-  const firsts = reasons.map((fits) => members.filter(({ nodeId }) => fits(nodeId)));
-  const choice = firsts.find((some) => some.length > 0) ?? members;
-  const worst = choice.reduce((one, other) => (isBetter(other, one, members) ? one : other));
-  leave(worst, members);
+function removeMember(members: Candidate[], filters: readonly ((nodeId: number) => boolean)[]): void {
+  const matches = filters.map((filter) => members.filter(({ nodeId }) => filter(nodeId)));
+  const eligible = matches.find((list) => list.length > 0) ?? members;
+  const worst = eligible.reduce((current, other) =>
+    isBetterCandidate(other, current, members) ? current : other,
+  );
+  uncountReplica(worst, members);
   members.splice(members.indexOf(worst), 1);
 }
 
 /** Replaces one chosen member of a slot by another node. */
-interface Exchange {
-  readonly draft: Draft;
+interface Swap {
+  readonly draft: DraftSet;
   readonly out: Candidate;
   readonly into: Candidate;
 }
@@ -102,18 +108,18 @@ interface Exchange {
  * Makes the exchanges along one path that evens the load; returns false if there is none. The path may lead over other nodes: A gives a slot to B,
  * and B another one to C.
  */
-function evenOut(candidates: readonly Candidate[], drafts: readonly Draft[]): boolean {
-  const exchanges = exchangesOf(drafts);
+function balanceOnePath(candidates: readonly Candidate[], drafts: readonly DraftSet[]): boolean {
+  const swaps = possibleSwaps(drafts);
   const sources = [...candidates].sort((a, b) => b.load - a.load || a.nodeId - b.nodeId);
   for (const source of sources) {
-    const way = shortestWay(exchanges, source);
-    if (way === undefined) continue;
-    for (const { draft, out, into } of way) {
+    const path = shortestSwapPath(swaps, source);
+    if (path === undefined) continue;
+    for (const { draft, out, into } of path) {
       const at = draft.members.indexOf(out);
       invariant(at >= 0, 'a node gives up a copy that it has not', { nodeId: out.nodeId });
-      leave(out, draft.members);
+      uncountReplica(out, draft.members);
       draft.members[at] = into;
-      join(into, draft.members);
+      countReplica(into, draft.members);
     }
     return true;
   }
@@ -121,17 +127,18 @@ function evenOut(candidates: readonly Candidate[], drafts: readonly Draft[]): bo
 }
 
 /** The possible exchanges: one for each pair of nodes is enough. */
-function exchangesOf(drafts: readonly Draft[]): ReadonlyMap<Candidate, ReadonlyMap<Candidate, Exchange>> {
-  const found = new Map<Candidate, Map<Candidate, Exchange>>();
+function possibleSwaps(drafts: readonly DraftSet[]): ReadonlyMap<Candidate, ReadonlyMap<Candidate, Swap>> {
+  const found = new Map<Candidate, Map<Candidate, Swap>>();
   for (const draft of drafts) {
-    const { members, choice } = draft;
-    for (const out of choice.filter((candidate) => members.includes(candidate))) {
-      const ways = found.get(out) ?? new Map<Candidate, Exchange>();
-      found.set(out, ways);
+    const { members, eligible } = draft;
+    for (const out of eligible.filter((candidate) => members.includes(candidate))) {
+      const swapsByTarget = found.get(out) ?? new Map<Candidate, Swap>();
+      found.set(out, swapsByTarget);
       const others = members.filter((member) => member !== out);
-      for (const into of choice) {
-        if (members.includes(into) || ways.has(into)) continue;
-        if (crowding(into, others) <= crowding(out, others)) ways.set(into, { draft, out, into });
+      for (const into of eligible) {
+        if (members.includes(into) || swapsByTarget.has(into)) continue;
+        if (colocationPenalty(into, others) <= colocationPenalty(out, others))
+          swapsByTarget.set(into, { draft, out, into });
       }
     }
   }
@@ -139,49 +146,49 @@ function exchangesOf(drafts: readonly Draft[]): ReadonlyMap<Candidate, ReadonlyM
 }
 
 /** The shortest path to a node that holds at least two copies fewer; no slot is changed twice along it. */
-function shortestWay(
-  exchanges: ReadonlyMap<Candidate, ReadonlyMap<Candidate, Exchange>>,
+function shortestSwapPath(
+  swaps: ReadonlyMap<Candidate, ReadonlyMap<Candidate, Swap>>,
   source: Candidate,
-): readonly Exchange[] | undefined {
+): readonly Swap[] | undefined {
   const reached = new Set([source]);
-  const ways: (readonly Exchange[])[] = [[]];
-  for (const way of ways) {
-    for (const exchange of exchanges.get(way.at(-1)?.into ?? source)?.values() ?? []) {
-      const isNew = !reached.has(exchange.into) && way.every(({ draft }) => draft !== exchange.draft);
+  const paths: (readonly Swap[])[] = [[]];
+  for (const path of paths) {
+    for (const swap of swaps.get(path.at(-1)?.into ?? source)?.values() ?? []) {
+      const isNew = !reached.has(swap.into) && path.every(({ draft }) => draft !== swap.draft);
       if (!isNew) continue;
-      const longer = [...way, exchange];
-      if (exchange.into.load <= source.load - 2) return longer;
-      reached.add(exchange.into);
-      ways.push(longer);
+      const longer = [...path, swap];
+      if (swap.into.load <= source.load - 2) return longer;
+      reached.add(swap.into);
+      paths.push(longer);
     }
   }
   return undefined;
 }
 
 /** A penalty for putting the node beside these members: a shared machine is forbidden, and a shared zone weighs more than all shared hosts. */
-function crowding(candidate: Candidate, others: readonly Candidate[]): number {
-  if (isOnMachineOf(candidate, others)) return Number.POSITIVE_INFINITY;
+function colocationPenalty(candidate: Candidate, others: readonly Candidate[]): number {
+  if (sharesMachineWithAny(candidate, others)) return Number.POSITIVE_INFINITY;
   const zones = others.filter(({ zone }) => zone === candidate.zone).length;
   const hosts = others.filter(({ host }) => host === candidate.host).length;
   return zones * (others.length + 1) + hosts;
 }
 
-function join(candidate: Candidate, members: readonly Candidate[]): void {
+function countReplica(candidate: Candidate, members: readonly Candidate[]): void {
   candidate.load += 1;
-  for (const other of members) meet(candidate, other, 1);
+  for (const other of members) adjustSharedSets(candidate, other, 1);
 }
 
-function leave(candidate: Candidate, members: readonly Candidate[]): void {
+function uncountReplica(candidate: Candidate, members: readonly Candidate[]): void {
   candidate.load -= 1;
-  for (const other of members) meet(candidate, other, -1);
+  for (const other of members) adjustSharedSets(candidate, other, -1);
 }
 
-function meet(one: Candidate, other: Candidate, times: number): void {
-  if (one === other) return;
+function adjustSharedSets(first: Candidate, second: Candidate, delta: number): void {
+  if (first === second) return;
   for (const [a, b] of [
-    [one, other],
-    [other, one],
+    [first, second],
+    [second, first],
   ] as const) {
-    a.setsShared.set(b.nodeId, (a.setsShared.get(b.nodeId) ?? 0) + times);
+    a.setsShared.set(b.nodeId, (a.setsShared.get(b.nodeId) ?? 0) + delta);
   }
 }

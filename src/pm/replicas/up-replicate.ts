@@ -3,73 +3,91 @@
  * (replica-count.ts), and where a slot was recovered from a single copy (unsafe-recovery.ts).
  */
 
-import { changingGroups } from '../../cluster/changing-groups.js';
+import { splittingOrMergingGroups } from '../../cluster/changing-groups.js';
 import { desiredNodeIds } from '../../cluster/group-members.js';
 import type { TableInfo } from '../../cluster/topology.js';
 import { invariant } from '../../util/assert.js';
-import { type Change, groupsOf, type State, takesCopies } from '../model.js';
+import { acceptsReplicas, allGroups, type Change, type State } from '../model.js';
 import type { Planner } from '../planner-loop.js';
-import { placesOf, replicasByNode } from '../replica-placement.js';
+import { countMachines, replicasByNode } from '../replica-placement.js';
 import { withMembers } from '../tables.js';
-import { type CopiesView, quorumOf } from './quorum.js';
-import { copiesFor, wantedCopies, withCopies } from './replica-count.js';
+import { quorumStatus, type ReplicasView } from './quorum.js';
+import { feasibleReplicaCount, replicaCountFields, targetReplicaCount } from './replica-count.js';
 import { planResize } from './resize.js';
 
-export function copyGrowth(view: CopiesView): Planner {
+export function upReplicationPlanner(view: ReplicasView): Planner {
   return {
-    waiting: 'slots do not get their other copies yet',
+    failureMessage: 'slots do not get their other copies yet',
     isUrgent: false,
     next(state) {
-      const change = moreCopies(state, view);
+      const change = planUpReplication(state, view);
       const name = change?.putTable?.name;
       return (
-        change && { change, done: ['a table gets more copies, as there are machines for them', { name }] }
+        change && {
+          change,
+          successLog: ['a table gets more copies, as there are machines for them', { name }],
+        }
       );
     },
   };
 }
 
 /** The change for the first table with slots that can have more copies than they have. Pure. */
-export function moreCopies(state: State, view: CopiesView): Change | undefined {
-  const machines = placesOf(state.nodes.filter((node) => takesCopies(node, view)));
+export function planUpReplication(state: State, view: ReplicasView): Change | undefined {
+  const machines = countMachines(state.nodes.filter((node) => acceptsReplicas(node, view)));
   for (const table of state.tables) {
-    const copies = copiesFor(wantedCopies(table), machines);
+    const replicaCount = feasibleReplicaCount(targetReplicaCount(table), machines);
     // Slots that are split or merged keep their members until that is done.
-    const putTable = changingGroups(table).size > 0 ? undefined : grown(state, table, copies, view);
+    const putTable =
+      splittingOrMergingGroups(table).size > 0
+        ? undefined
+        : withAddedReplicas(state, table, replicaCount, view);
     if (putTable !== undefined) return { putTable };
   }
   return undefined;
 }
 
 /** The table with more desired members, or undefined. Slots without a leader or a majority are skipped: they can't add members. */
-function grown(state: State, table: TableInfo, copies: number, view: CopiesView): TableInfo | undefined {
-  const short = table.groups.filter(
+function withAddedReplicas(
+  state: State,
+  table: TableInfo,
+  replicaCount: number,
+  view: ReplicasView,
+): TableInfo | undefined {
+  const underReplicated = table.groups.filter(
     (group) =>
-      desiredNodeIds(group).length < copies &&
+      desiredNodeIds(group).length < replicaCount &&
       view.leaderOf(group.groupId) !== undefined &&
-      quorumOf(group, view).hasMajority,
+      quorumStatus(group, view).hasMajority,
   );
-  if (short.length === 0) return undefined;
-  const places = new Map(short.map((group, at) => [group, at]));
-  const held = replicasByNode(groupsOf(state).filter((group) => !places.has(group)));
+  if (underReplicated.length === 0) return undefined;
+  const indexByGroup = new Map(underReplicated.map((group, at) => [group, at]));
+  const replicasPerNode = replicasByNode(allGroups(state).filter((group) => !indexByGroup.has(group)));
   const sets = planResize({
     nodes: state.nodes.map((node) => ({
       ...node,
-      alive: takesCopies(node, view),
-      replicas: held.get(node.nodeId) ?? 0,
+      alive: acceptsReplicas(node, view),
+      replicas: replicasPerNode.get(node.nodeId) ?? 0,
     })),
-    sets: short.map((group) => ({ nodeIds: desiredNodeIds(group), absent: [] })),
-    replicas: copies,
+    sets: underReplicated.map((group) => ({ nodeIds: desiredNodeIds(group), nonVoters: [] })),
+    replicas: replicaCount,
   });
   const groups = table.groups.map((group) => {
-    const set = sets[places.get(group) ?? -1];
+    const set = sets[indexByGroup.get(group) ?? -1];
     if (set === undefined) return group;
     const keepsAll = desiredNodeIds(group).every((nodeId) => set.includes(nodeId));
     invariant(keepsAll, 'a slot loses a member while it gets more', { groupId: group.groupId, set });
     return withMembers(group, set);
   });
-  const fewest = groups.reduce((least, group) => Math.min(least, desiredNodeIds(group).length), copies);
+  const minReplicas = groups.reduce(
+    (min, group) => Math.min(min, desiredNodeIds(group).length),
+    replicaCount,
+  );
   // The table records how many copies all its slots have reached, and how many it still wants.
   const { replicasWanted: _before, ...rest } = table;
-  return { ...rest, ...withCopies(wantedCopies(table), Math.max(table.replicas, fewest)), groups };
+  return {
+    ...rest,
+    ...replicaCountFields(targetReplicaCount(table), Math.max(table.replicas, minReplicas)),
+    groups,
+  };
 }

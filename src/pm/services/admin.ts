@@ -21,52 +21,52 @@ import { packageVersion } from '../../rpc/grpc/package-root.js';
 import { PmError } from '../errors.js';
 import { HealthView } from '../health/health-view.js';
 import type { Manager } from '../manager.js';
-import { tableNamed } from '../model.js';
-import { moveHandlers } from '../operations/handlers.js';
-import { type Calls, READ, WRITE } from './call-dispatcher.js';
+import { findTable } from '../model.js';
+import { operationHandlers } from '../operations/handlers.js';
+import { type CallDispatcher, READ, WRITE } from './call-dispatcher.js';
 import { clusterView, nodeViews, slotViews, tableView } from './views.js';
 
-function clusterOf(manager: Manager, slotsMax: number): AdminCluster {
-  const { nodeRegistry, growth } = manager;
+function describeCluster(manager: Manager, slotsMax: number): AdminCluster {
+  const { nodeRegistry, autoSplitter } = manager;
   return {
-    ...clusterView(manager.state(), nodeRegistry, manager.risks(), slotsMax, growth),
-    ...{ pmVersion: packageVersion(), settling: manager.isSettling },
+    ...clusterView(manager.state(), nodeRegistry, manager.risks(), slotsMax, autoSplitter),
+    ...{ pmVersion: packageVersion(), settling: manager.isAwaitingReports },
     leaderAddress: manager.leadingAddress ?? '',
   };
 }
 
-export function adminHandlers(manager: Manager, calls: Calls): UntypedServiceImplementation {
+export function adminHandlers(manager: Manager, calls: CallDispatcher): UntypedServiceImplementation {
   const { nodeRegistry } = manager;
-  const change = changes(manager, calls);
+  const change = topologyChangeHandlers(manager, calls);
   return {
-    ...moveHandlers(manager, calls),
+    ...operationHandlers(manager, calls),
     GetCluster: calls.unary('GetCluster', READ, ({ slotsMax }: GetClusterRequest) =>
-      clusterOf(manager, slotsMax || Number.POSITIVE_INFINITY),
+      describeCluster(manager, slotsMax || Number.POSITIVE_INFINITY),
     ),
     ListNodes: calls.unary('ListNodes', READ, () => ({ nodes: nodeViews(manager.state(), nodeRegistry) })),
     ListTables: calls.unary('ListTables', READ, () => ({
       tables: userTables(manager.state().tables).map(tableView),
     })),
     ListSlots: calls.unary('ListSlots', READ, ({ table: name, pageSize, pageToken }: ListSlotsRequest) => {
-      const table = tableNamed(manager.state(), name);
+      const table = findTable(manager.state(), name);
       if (!table) throw new PmError('NOT_FOUND', `there is no table ${JSON.stringify(name)}`);
-      const from = firstOfPage(pageToken);
+      const from = parsePageToken(pageToken);
       const to = pageSize > 0 ? from + pageSize : table.slots;
       const nextPageToken = to < table.slots ? String(to) : '';
       return {
-        slots: slotViews(table, new HealthView(nodeRegistry), from, to, manager.growth),
+        slots: slotViews(table, new HealthView(nodeRegistry), from, to, manager.autoSplitter),
         nextPageToken,
       };
     }),
     CreateTable: change('CreateTable', (request: CreateTableRequest) => create(manager, request)),
     UpdateTable: change('UpdateTable', async ({ name, replicas }: UpdateTableRequest) => {
       const state = await manager.setReplicas(name, replicas);
-      return { table: tableView(tableNamed(state, name)!) };
+      return { table: tableView(findTable(state, name)!) };
     }),
     SetTablePassword: change('SetTablePassword', async (request: SetTablePasswordRequest) => {
       const { name, password, dropOld } = request;
       const state = await manager.passwords.change(name, { dropOld, ...(password !== '' && { password }) });
-      return { table: tableView(tableNamed(state, name)!) };
+      return { table: tableView(findTable(state, name)!) };
     }),
     DropTable: change('DropTable', async ({ name }: { name: string }) => {
       await manager.dropTable(name);
@@ -77,8 +77,8 @@ export function adminHandlers(manager: Manager, calls: Calls): UntypedServiceImp
       return {};
     }),
     ReplaceNode: calls.unary('ReplaceNode', WRITE, async ({ node, by }: ReplaceNodeRequest) => {
-      const done = await manager.nodeChanges.replace(node, by);
-      return { nodeId: done.node.nodeId, name: done.node.name, slots: done.slots };
+      const result = await manager.nodeChanges.replace(node, by);
+      return { nodeId: result.node.nodeId, name: result.node.name, slots: result.slots };
     }),
     RemoveNode: calls.unary('RemoveNode', WRITE, async ({ node }: { node: string }) => {
       const { nodeId, name } = await manager.nodeChanges.remove(node);
@@ -95,20 +95,20 @@ export function adminHandlers(manager: Manager, calls: Calls): UntypedServiceImp
 }
 
 /** Makes handlers for calls that change the topology: each replies only after the nodes have the new one, or the wait for them has timed out. */
-function changes(manager: Manager, calls: Calls) {
+function topologyChangeHandlers(manager: Manager, calls: CallDispatcher) {
   return <Request extends object, Response>(
     method: string,
-    answer: (request: Request) => Promise<Response>,
+    handler: (request: Request) => Promise<Response>,
   ) =>
     calls.unary(method, WRITE, async (request: Request) => {
-      const response = await answer(request);
-      await manager.untilAllKnow();
+      const response = await handler(request);
+      await manager.waitForTopologyPropagation();
       return response;
     });
 }
 
 /** The token is the number of the page's first slot. */
-function firstOfPage(token: string): number {
+function parsePageToken(token: string): number {
   if (/^\d{0,9}$/.test(token)) return Number(token);
   throw new PmError('INVALID_ARGUMENT', 'page_token: expected next_page_token of the previous answer');
 }
@@ -122,12 +122,12 @@ async function create(manager: Manager, request: CreateTableRequest): Promise<{ 
     ...(request.password === '' ? {} : { password: request.password }),
     ...(request.byRange && { by: 'range' }),
   });
-  return { table: tableView(tableNamed(state, request.name)!) };
+  return { table: tableView(findTable(state, request.name)!) };
 }
 
 async function transfer(manager: Manager, request: TransferLeaderRequest): Promise<TransferLeaderResponse> {
   const { table, slot, toNode } = request;
-  const toNodeId = toNode ? manager.nodeChanges.node(toNode, 'alive').nodeId : request.toNodeId;
+  const toNodeId = toNode ? manager.nodeChanges.findNode(toNode, 'alive').nodeId : request.toNodeId;
   const { fromNodeId } = await manager.transferLeader(table, slot, toNodeId);
   return { fromNodeId, toNodeId };
 }

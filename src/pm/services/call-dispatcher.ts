@@ -13,13 +13,13 @@ import {
   type ServiceError,
   status,
 } from '@grpc/grpc-js';
-import { callFailure, GrpcClient } from '../../rpc/grpc/grpc-client.js';
-import { LEADER_ADDRESS } from '../../rpc/placement/placement-wire.js';
+import { GrpcClient, grpcErrorMessage } from '../../rpc/grpc/grpc-client.js';
+import { LEADER_ADDRESS_HEADER } from '../../rpc/placement/placement-wire.js';
 import type { Security } from '../../rpc/security/credentials.js';
 import type { Env, Timer } from '../../runtime/env.js';
 import { PmError } from '../errors.js';
 
-export interface CallsOptions {
+export interface CallDispatcherOptions {
   readonly service: ServiceDefinition;
   readonly security: Security;
   readonly env: Env;
@@ -32,35 +32,35 @@ export interface CallKind {
   /** Changes nothing: may be answered from memory when the leader cannot be asked. */
   readonly isRead: boolean;
   /** Asks about this process, so it is never forwarded. */
-  readonly isOwn?: true;
+  readonly isLocal?: true;
 }
 
 export const READ: CallKind = { isRead: true };
-export const OWN: CallKind = { isRead: true, isOwn: true };
+export const LOCAL: CallKind = { isRead: true, isLocal: true };
 export const WRITE: CallKind = { isRead: false };
 
 /** Marks a forwarded call: two PMs that take each other for the leader would send it back and forth. */
-const FORWARDED = 'talus-forwarded';
+const FORWARDED_HEADER = 'talus-forwarded';
 /** Longer than the longest wait of any handler. */
 const FORWARD_TIMEOUT_MS = 9000;
 /** How long a forwarded call is still awaited after its PM has lost leadership. If that machine lost power, the call would hang for many seconds. */
-const DEPOSED_MS = 300;
+const DEPOSED_LEADER_GRACE_MS = 300;
 const LEADER_POLL_MS = 100;
 
-export class Calls {
+export class CallDispatcher {
   private readonly channels = new Map<string, GrpcClient>();
 
-  constructor(private readonly options: CallsOptions) {}
+  constructor(private readonly options: CallDispatcherOptions) {}
 
   unary<Request extends object, Response>(
     method: string,
     kind: CallKind,
-    answer: (request: Request) => Promise<Response> | Response,
+    handler: (request: Request) => Promise<Response> | Response,
   ): handleUnaryCall<Request, Response> {
     return (call, callback) => {
-      this.run(method, kind, answer, call.request, call.metadata).then(
+      this.run(method, kind, handler, call.request, call.metadata).then(
         (response) => callback(null, response),
-        (error: unknown) => callback(this.failure(method, error)),
+        (error: unknown) => callback(this.toGrpcStatus(method, error)),
       );
     };
   }
@@ -71,39 +71,42 @@ export class Calls {
   }
 
   /** The gRPC status for an error. Its metadata has the leading PM's address if the error names one. */
-  failure(method: string, error: unknown): { code: number; details: string; metadata?: Metadata } {
+  toGrpcStatus(method: string, error: unknown): { code: number; details: string; metadata?: Metadata } {
     if (error instanceof PmError) {
       const metadata = new Metadata();
-      if (error.leaderAddress !== undefined) metadata.set(LEADER_ADDRESS, error.leaderAddress);
+      if (error.leaderAddress !== undefined) metadata.set(LEADER_ADDRESS_HEADER, error.leaderAddress);
       return { code: error.grpcStatus, details: error.message, metadata };
     }
-    if (isServiceError(error)) return { code: error.code, details: callFailure(error) };
+    if (isServiceError(error)) return { code: error.code, details: grpcErrorMessage(error) };
     const stack = error instanceof Error ? error.stack : undefined;
     this.options.env.log.error('call failed', { method, error: String(error), stack });
     return { code: status.INTERNAL, details: 'internal error, see the log of PM' };
   }
 
-  admit(metadata: Metadata): void {
-    if (!this.options.tokenRequired || this.options.security.admits(metadata)) return;
+  authenticate(metadata: Metadata): void {
+    if (!this.options.tokenRequired || this.options.security.isAuthorized(metadata)) return;
     throw new PmError('UNAUTHENTICATED', 'the cluster token is missing or wrong (authorization: Bearer ...)');
   }
 
   private async run<Request extends object, Response>(
     method: string,
     kind: CallKind,
-    answer: (request: Request) => Promise<Response> | Response,
+    handler: (request: Request) => Promise<Response> | Response,
     request: Request,
     metadata: Metadata,
   ): Promise<Response> {
-    this.admit(metadata);
+    this.authenticate(metadata);
     const leader = this.options.otherLeader();
-    if (leader === undefined || kind.isOwn || metadata.get(FORWARDED).length > 0) return answer(request);
+    if (leader === undefined || kind.isLocal || metadata.get(FORWARDED_HEADER).length > 0)
+      return handler(request);
     try {
       return await this.forward<Response>(leader, method, request);
     } catch (error) {
-      const isAway = isServiceError(error) ? error.code === status.UNAVAILABLE : error instanceof PmError;
-      if (!kind.isRead || !isAway) throw error;
-      return answer(request);
+      const isLeaderUnavailable = isServiceError(error)
+        ? error.code === status.UNAVAILABLE
+        : error instanceof PmError;
+      if (!kind.isRead || !isLeaderUnavailable) throw error;
+      return handler(request);
     }
   }
 
@@ -117,20 +120,23 @@ export class Calls {
       this.channels.set(leader, channel);
     }
     const deadlineMs = env.wallMs() + FORWARD_TIMEOUT_MS;
-    return this.whileLeading(leader, channel.unary(method, request, deadlineMs, { [FORWARDED]: '1' }));
+    return this.failIfLeaderChanges(
+      leader,
+      channel.unary(method, request, deadlineMs, { [FORWARDED_HEADER]: '1' }),
+    );
   }
 
-  /** Waits for a forwarded call, but rejects `DEPOSED_MS` after the PM that it went to has lost leadership. */
-  private whileLeading<Response>(leader: string, call: Promise<Response>): Promise<Response> {
+  /** Waits for a forwarded call, but rejects `DEPOSED_LEADER_GRACE_MS` after the PM that it went to has lost leadership. */
+  private failIfLeaderChanges<Response>(leader: string, call: Promise<Response>): Promise<Response> {
     const { env } = this.options;
     let timer: Timer | undefined;
     const deposed = new Promise<never>((_resolve, reject) => {
-      const why = `outcome unknown, the change may have happened: the PM at ${leader} has not answered, and leads no more`;
+      const reason = `outcome unknown, the change may have happened: the PM at ${leader} has not answered, and leads no more`;
       const poll = (): void => {
         timer =
           this.options.otherLeader() === leader
             ? env.after(LEADER_POLL_MS, poll)
-            : env.after(DEPOSED_MS, () => reject(new PmError('UNAVAILABLE', why)));
+            : env.after(DEPOSED_LEADER_GRACE_MS, () => reject(new PmError('UNAVAILABLE', reason)));
       };
       poll();
     });

@@ -8,51 +8,54 @@
 import { collectDefaultMetrics, Gauge, Registry } from 'prom-client';
 import { userTables } from '../../cluster/manager-table.js';
 import type { GroupInfo, NodeInfo } from '../../cluster/topology.js';
-import type { Verdict } from '../../rpc/http/ops-http.js';
+import type { ProbeResult } from '../../rpc/http/ops-http.js';
 import { HealthView } from '../health/health-view.js';
 import { failedLinks } from '../health/network-risks.js';
-import { missingCopies } from '../health/risks.js';
+import { missingReplicas } from '../health/risks.js';
 import type { Leadership } from '../leadership.js';
 import type { Manager } from '../manager.js';
-import { markText } from '../migration/migration-state.js';
+import { describeMigration } from '../migration/migration-state.js';
 
 export interface Health {
-  health(): Verdict;
-  ready(): Verdict;
+  health(): ProbeResult;
+  ready(): ProbeResult;
   readonly metrics: Registry;
   /** Called when the process begins to stop: it reports not ready from then on. */
   drain(): void;
 }
 
-export function healthOf(manager: Manager, leadership: Leadership): Health {
+export function createHealth(manager: Manager, leadership: Leadership): Health {
   let draining = false;
   return {
     health: () => ({ ok: true, reasons: [] }),
     ready: () => readiness(manager, leadership, draining),
-    metrics: metricsOf(manager, leadership),
+    metrics: createMetrics(manager, leadership),
     drain: () => {
       draining = true;
     },
   };
 }
 
-function readiness(manager: Manager, leadership: Leadership, draining: boolean): Verdict {
+function readiness(manager: Manager, leadership: Leadership, draining: boolean): ProbeResult {
   if (draining) return { ok: false, reasons: ['stopping'] };
-  const { trouble } = leadership;
-  const move = manager.catalog.stored?.cluster.move;
-  if (move !== undefined) return { ok: false, reasons: [markText(move)] };
+  const { unavailableReason } = leadership;
+  const move = manager.catalog.storedState?.cluster.move;
+  if (move !== undefined) return { ok: false, reasons: [describeMigration(move)] };
   if (manager.catalog.state === undefined)
-    return { ok: false, reasons: ['metadata not read yet', ...(trouble === undefined ? [] : [trouble])] };
-  const { notice } = manager.rivals;
+    return {
+      ok: false,
+      reasons: ['metadata not read yet', ...(unavailableReason === undefined ? [] : [unavailableReason])],
+    };
+  const { notice } = manager.foreignClusterGuard;
   if (notice !== undefined) return { ok: false, reasons: [notice] };
-  if (trouble !== undefined) return { ok: true, reasons: [`${trouble}: reads only`] };
+  if (unavailableReason !== undefined) return { ok: true, reasons: [`${unavailableReason}: reads only`] };
   const { isLeading, otherLeader } = leadership;
   return { ok: true, reasons: [isLeading ? 'this PM leads' : `the PM at ${otherLeader} leads`] };
 }
 
 type AddGauge = (name: string, help: string, value: () => number) => void;
 
-function metricsOf(manager: Manager, leadership: Leadership): Registry {
+function createMetrics(manager: Manager, leadership: Leadership): Registry {
   const registry = new Registry();
   collectDefaultMetrics({ register: registry });
   const gauge: AddGauge = (name, help, value) => {
@@ -69,15 +72,15 @@ function metricsOf(manager: Manager, leadership: Leadership): Registry {
   gauge('talus_pm_leading', '1 while this PM leads', () => (leadership.isLeading ? 1 : 0));
   gauge('talus_pm_epoch', 'Epoch of the topology', () => state()?.cluster.epoch ?? 0);
   gauge('talus_pm_nodes', 'Registered nodes', () => state()?.nodes.length ?? 0);
-  gauge('talus_pm_nodes_alive', 'Nodes with a session that reported lately', () => aliveNodes(manager));
+  gauge('talus_pm_nodes_alive', 'Nodes with a session that reported lately', () => countLiveNodes(manager));
   gauge('talus_pm_tables', 'Tables', () => userTables(state()?.tables ?? []).length);
   gauge('talus_pm_slots', 'Slots of all tables', () => groups(manager).length);
-  riskMetrics(gauge, manager);
+  addRiskMetrics(gauge, manager);
   return registry;
 }
 
 /** The metrics that count what `talus status` lists as risks. */
-function riskMetrics(gauge: AddGauge, manager: Manager): void {
+function addRiskMetrics(gauge: AddGauge, manager: Manager): void {
   const count = (name: string, help: string, find: (view: HealthView) => readonly unknown[]): void =>
     gauge(name, help, () => find(new HealthView(manager.nodeRegistry)).length);
   const nodes = (): readonly NodeInfo[] => manager.catalog.state?.nodes ?? [];
@@ -87,7 +90,7 @@ function riskMetrics(gauge: AddGauge, manager: Manager): void {
   count(
     'talus_pm_slots_short',
     'Slots with a replica that is down, damaged, unreachable, lagging or still being built',
-    (view) => groups(manager).filter((group) => missingCopies(group, view).length > 0),
+    (view) => groups(manager).filter((group) => missingReplicas(group, view).length > 0),
   );
   count('talus_pm_nodes_disconnected', 'Nodes that other nodes reach, but that have no session', (view) =>
     nodes().filter(({ nodeId }) => view.isDisconnected(nodeId)),
@@ -102,7 +105,7 @@ function riskMetrics(gauge: AddGauge, manager: Manager): void {
   );
 }
 
-function aliveNodes(manager: Manager): number {
+function countLiveNodes(manager: Manager): number {
   const nodes = manager.catalog.state?.nodes ?? [];
   return nodes.filter((node) => manager.nodeRegistry.isAlive(node.nodeId)).length;
 }

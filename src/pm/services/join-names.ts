@@ -14,11 +14,11 @@ export interface JoinMembers {
   isAlive(nodeId: number): boolean;
 }
 
-type Applicant = Omit<JoinRequest, 'secret'>;
+type JoiningNode = Omit<JoinRequest, 'secret'>;
 
 /** A name that was handed out to a machine that may not have registered yet. */
 interface Reservation {
-  readonly applicant: Applicant;
+  readonly joining: JoiningNode;
   /** The highest node id at that time. A node of this name with a higher id ends the reservation. */
   readonly lastNodeId: number;
 }
@@ -30,56 +30,54 @@ export class JoinNames {
   private readonly reservations = new Map<string, Reservation>();
 
   /** Throws ALREADY_EXISTS if the operator chose the name of a running node. */
-  assign(applicant: Applicant, members: JoinMembers): string {
-    const name = applicant.isNameChosen
-      ? checkChosenName(applicant, members)
-      : this.choose(applicant, members);
+  assign(joining: JoiningNode, members: JoinMembers): string {
+    const name = joining.isNameChosen ? checkChosenName(joining, members) : this.choose(joining, members);
     const nodeIds = members.nodes.map(({ nodeId }) => nodeId);
     this.reservations.delete(name);
-    this.reservations.set(name, { applicant, lastNodeId: maxOf(nodeIds, 0) });
+    this.reservations.set(name, { joining, lastNodeId: maxOf(nodeIds, 0) });
     if (this.reservations.size > RESERVATIONS_MAX)
       this.reservations.delete(this.reservations.keys().next().value!);
     return name;
   }
 
-  private choose(applicant: Applicant, members: JoinMembers): string {
+  private choose(joining: JoiningNode, members: JoinMembers): string {
     const { nodes } = members;
-    const inherited = findPredecessor(applicant, members)?.name;
-    if (inherited !== undefined && !this.isReserved(inherited, applicant, nodes)) return inherited;
+    const inherited = findPredecessor(joining, members)?.name;
+    if (inherited !== undefined && !this.isReserved(inherited, joining, nodes)) return inherited;
     for (let number = 1; ; number++) {
-      const name = number === 1 ? applicant.name : `${applicant.name}-${number}`;
-      if (!nodes.some((node) => node.name === name) && !this.isReserved(name, applicant, nodes)) return name;
+      const name = number === 1 ? joining.name : `${joining.name}-${number}`;
+      if (!nodes.some((node) => node.name === name) && !this.isReserved(name, joining, nodes)) return name;
     }
   }
 
   /** Whether another machine holds a reservation. A machine that repeats an interrupted join gets its name again. */
-  private isReserved(name: string, applicant: Applicant, nodes: readonly NodeInfo[]): boolean {
+  private isReserved(name: string, joining: JoiningNode, nodes: readonly NodeInfo[]): boolean {
     const reservation = this.reservations.get(name);
     if (reservation === undefined) return false;
-    const { host, port } = reservation.applicant;
+    const { host, port } = reservation.joining;
     const hasRegistered = nodes.some((node) => node.name === name && node.nodeId > reservation.lastNodeId);
-    return !hasRegistered && !isAt(applicant, host, port);
+    return !hasRegistered && !hasAddress(joining, host, port);
   }
 }
 
-function checkChosenName(applicant: Applicant, { nodes, isAlive }: JoinMembers): string {
-  const { name } = applicant;
-  const isRival = (node: NodeInfo): boolean =>
-    node.name === name && isAlive(node.nodeId) && !isAt(applicant, node.host, node.respPort);
-  if (!nodes.some(isRival)) return name;
+function checkChosenName(joining: JoiningNode, { nodes, isAlive }: JoinMembers): string {
+  const { name } = joining;
+  const conflicts = (node: NodeInfo): boolean =>
+    node.name === name && isAlive(node.nodeId) && !hasAddress(joining, node.host, node.respPort);
+  if (!nodes.some(conflicts)) return name;
   throw new PmError('ALREADY_EXISTS', `a living node is called ${name}: choose another --name`);
 }
 
 /** Finds the node that ran on the applicant's machine before it was reinstalled. */
-function findPredecessor(applicant: Applicant, members: JoinMembers): NodeInfo | undefined {
-  const related = members.nodes.filter(({ name }) => isDerivedFrom(name, applicant.name));
+function findPredecessor(joining: JoiningNode, members: JoinMembers): NodeInfo | undefined {
+  const related = members.nodes.filter(({ name }) => isDerivedFrom(name, joining.name));
   // The applicant has checked that its ports are free, so a node at its address is gone even if PM has not noticed yet.
-  const atAddress = related.findLast(({ host, respPort }) => isAt(applicant, host, respPort));
+  const atAddress = related.findLast(({ host, respPort }) => hasAddress(joining, host, respPort));
   if (atAddress !== undefined) return atAddress;
   // At a new address only the host name identifies the machine. Numbered names show that several machines share that host name.
   const isReplaced = ({ name, nodeId, host }: NodeInfo): boolean =>
-    name === applicant.name && !members.isAlive(nodeId) && host !== applicant.host;
-  return members.isLivenessKnown && applicant.host && related.every(isReplaced) ? related.at(-1) : undefined;
+    name === joining.name && !members.isAlive(nodeId) && host !== joining.host;
+  return members.isLivenessKnown && joining.host && related.every(isReplaced) ? related.at(-1) : undefined;
 }
 
 /** Whether `name` is the host name, with or without an appended number. */
@@ -88,6 +86,6 @@ function isDerivedFrom(name: string, hostName: string): boolean {
 }
 
 /** Earlier versions send no address, and so are never recognized. */
-function isAt(applicant: Applicant, host: string | undefined, port: number | undefined): boolean {
-  return Boolean(applicant.port) && applicant.host === host && applicant.port === port;
+function hasAddress(joining: JoiningNode, host: string | undefined, port: number | undefined): boolean {
+  return Boolean(joining.port) && joining.host === host && joining.port === port;
 }

@@ -9,14 +9,14 @@ import {
   status,
   type UntypedServiceImplementation,
 } from '@grpc/grpc-js';
-import { refusalOf } from '../../join/join-token.js';
+import { validateJoinSecret } from '../../join/join-token.js';
 import { type JoinRequest, type JoinResponse, joinService } from '../../join/join-wire.js';
 import { adminService } from '../../rpc/admin/admin-wire.js';
 import { moveService } from '../../rpc/admin/move-client.js';
 import { placementService } from '../../rpc/placement/placement-wire.js';
 import { decodeText, readSecretFile } from '../../runtime/config-parsing.js';
 import { PmError } from '../errors.js';
-import { Calls, type CallsOptions, READ } from './call-dispatcher.js';
+import { CallDispatcher, type CallDispatcherOptions, READ } from './call-dispatcher.js';
 import { type JoinMembers, JoinNames } from './join-names.js';
 
 /** The settings that name the cluster's secrets. */
@@ -27,48 +27,48 @@ export interface JoinFiles {
   readonly clusterToken?: string | undefined;
 }
 
-export interface JoinOptions extends Omit<CallsOptions, 'service' | 'tokenRequired'> {
+export interface JoinOptions extends Omit<CallDispatcherOptions, 'service' | 'tokenRequired'> {
   readonly files: JoinFiles;
   readonly members: () => JoinMembers;
   /** `host:port` of the nodes that carry the manager. Empty where the manager is a separate process. */
   readonly managers: () => readonly string[];
 }
 
-const WANTS_CERTIFICATE =
+const CERTIFICATE_REQUIRED_MESSAGE =
   "this cluster's processes show certificates: run the command on one of its machines, as the user whose data it is and with TALUS_DATA_DIR set if the node has its own --data-dir, or name --tls-cert-file, --tls-key-file and --tls-ca-file";
 
-export class Joins {
-  readonly calls: Calls;
+export class JoinHandler {
+  readonly calls: CallDispatcher;
   private readonly names = new JoinNames();
 
   constructor(private readonly options: JoinOptions) {
     // New machines show a ticket instead of the token.
-    this.calls = new Calls({ ...options, service: joinService(), tokenRequired: false });
+    this.calls = new CallDispatcher({ ...options, service: joinService(), tokenRequired: false });
   }
 
   /** Serves Join on both servers: `members` gets the calls that other managers forward. On `uncertified` the other services refuse and say why. */
-  serveOn(members: Server, uncertified: Server): void {
+  serveOn(mainServer: Server, joinServer: Server): void {
     const handlers = {
-      Join: this.calls.unary('Join', READ, (request: JoinRequest) => this.welcome(request)),
+      Join: this.calls.unary('Join', READ, (request: JoinRequest) => this.handleJoin(request)),
     };
-    for (const server of [members, uncertified]) server.addService(joinService(), handlers);
+    for (const server of [mainServer, joinServer]) server.addService(joinService(), handlers);
     for (const service of [adminService(), placementService(), moveService()])
-      uncertified.addService(service, refuseAll(service));
+      joinServer.addService(service, rejectAllCalls(service));
   }
 
-  private async welcome(request: JoinRequest): Promise<JoinResponse> {
+  private async handleJoin(request: JoinRequest): Promise<JoinResponse> {
     const { files, env, managers, members } = this.options;
-    const [authorityCertificate, authorityKey] = await Promise.all(
+    const [caCertificate, caKey] = await Promise.all(
       [files.tlsCaFile!, files.tlsCaKeyFile!].map(async (file) => decodeText(await readFile(file))),
     );
-    const refusal = refusalOf(request.secret, authorityKey!, env.wallMs());
-    if (refusal !== undefined) throw new PmError('UNAUTHENTICATED', refusal);
-    const { secret: _secret, ...applicant } = request;
-    const name = this.names.assign(applicant, members());
+    const rejection = validateJoinSecret(request.secret, caKey!, env.wallMs());
+    if (rejection !== undefined) throw new PmError('UNAUTHENTICATED', rejection);
+    const { secret: _secret, ...joining } = request;
+    const name = this.names.assign(joining, members());
     env.log.info('a new machine joins', { name });
     return {
-      ...{ name, authorityCertificate: authorityCertificate!, authorityKey: authorityKey! },
-      clusterToken: tokenIn(files),
+      ...{ name, authorityCertificate: caCertificate!, authorityKey: caKey! },
+      clusterToken: readClusterToken(files),
       managers: managers(),
       nodesCarryManager: managers().length > 0,
     };
@@ -76,15 +76,15 @@ export class Joins {
 }
 
 /** The present token: the file may have changed since the start. */
-function tokenIn({ clusterTokenFile, clusterToken }: JoinFiles): string {
+function readClusterToken({ clusterTokenFile, clusterToken }: JoinFiles): string {
   return clusterTokenFile === undefined ? (clusterToken ?? '') : readSecretFile(clusterTokenFile);
 }
 
-function refuseAll(service: ServiceDefinition): UntypedServiceImplementation {
-  const refusal = { code: status.UNAUTHENTICATED, details: WANTS_CERTIFICATE };
-  const unary: handleUnaryCall<unknown, unknown> = (_call, callback) => callback(refusal);
-  const stream = (call: { emit(event: 'error', why: object): void }): void =>
-    void call.emit('error', refusal);
+function rejectAllCalls(service: ServiceDefinition): UntypedServiceImplementation {
+  const rejection = { code: status.UNAUTHENTICATED, details: CERTIFICATE_REQUIRED_MESSAGE };
+  const unary: handleUnaryCall<unknown, unknown> = (_call, callback) => callback(rejection);
+  const stream = (call: { emit(event: 'error', error: object): void }): void =>
+    void call.emit('error', rejection);
   return Object.fromEntries(
     Object.entries(service).map(([name, { responseStream }]) => [name, responseStream ? stream : unary]),
   );

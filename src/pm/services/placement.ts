@@ -20,18 +20,18 @@ import {
   type SessionRequest,
   type SessionResponse,
 } from '../../rpc/placement/placement-wire.js';
-import { KnownReplicas, type ReportNews } from '../../rpc/placement/report-delta.js';
-import { decodeUser, plainAddress, plainBoot } from '../../rpc/placement/topology-wire.js';
+import { type ReportDelta, ReportDeltaDecoder } from '../../rpc/placement/report-delta.js';
+import { decodeBoot, decodeNodeAddress, decodeUser } from '../../rpc/placement/topology-wire.js';
 import { PmError } from '../errors.js';
 import type { Manager } from '../manager.js';
 import { type IdentifyNode, rejectClone } from '../nodes/clones.js';
 import type { NodeSession } from '../nodes/registry.js';
 import { TopologyMessages } from '../topology-messages.js';
-import { type Calls, OWN } from './call-dispatcher.js';
+import { type CallDispatcher, LOCAL } from './call-dispatcher.js';
 
 export interface PlacementOptions {
   readonly manager: Manager;
-  readonly calls: Calls;
+  readonly calls: CallDispatcher;
   otherLeader(): string | undefined;
   /** The cluster that this process belongs to; empty: none yet. */
   clusterId(): string;
@@ -52,8 +52,8 @@ export function placementHandlers(options: PlacementOptions): UntypedServiceImpl
         registrationKey: request.registrationKey,
         nodeId: request.nodeId,
         clusterId: request.clusterId,
-        address: plainAddress(request.address),
-        ...(request.boot && { boot: plainBoot(request.boot) }),
+        address: decodeNodeAddress(request.address),
+        ...(request.boot && { boot: decodeBoot(request.boot) }),
         featureLevel: request.featureLevel || FIRST_LEVEL,
         ...(request.pmAddresses && { pmAddresses: request.pmAddresses }),
       };
@@ -77,13 +77,13 @@ export function placementHandlers(options: PlacementOptions): UntypedServiceImpl
           before: before ? decodeUser(before) : undefined,
           after: after ? decodeUser(after) : undefined,
         });
-        if (isDone) await manager.untilAllKnow();
+        if (isDone) await manager.waitForTopologyPropagation();
         return { epoch: state.cluster.epoch, done: isDone };
       },
     ),
     GetMembership: calls.unary(
       'GetMembership',
-      OWN,
+      LOCAL,
       (): GetMembershipResponse => ({ clusterId: options.clusterId() }),
     ),
     Session: (stream: Stream) => void new StreamSession(stream, options, topologies),
@@ -94,33 +94,33 @@ class StreamSession implements NodeSession {
   nodeId = 0;
   private attached = false;
   private ended = false;
-  private waiting: Topology | undefined;
+  private pendingTopology: Topology | undefined;
   /** The topology that was last sent; undefined: none, or the node takes only whole ones. */
-  private sent: Topology | undefined;
-  private takesChanges = false;
+  private lastSentTopology: Topology | undefined;
+  private acceptsDeltas = false;
   private blocked = false;
-  private readonly replicas = new KnownReplicas();
+  private readonly replicas = new ReportDeltaDecoder();
 
   constructor(
     private readonly stream: Stream,
     private readonly options: PlacementOptions,
     private readonly messages: TopologyMessages,
   ) {
-    stream.on('data', (message: SessionRequest) => this.guarded(() => this.take(message)));
+    stream.on('data', (message: SessionRequest) => this.runOrFail(() => this.onMessage(message)));
     stream.on('error', () => this.detach());
     stream.on('cancelled', () => this.detach());
     stream.on('end', () => this.end('the node closed the session'));
     stream.on('drain', () => this.unblock());
-    this.guarded(() => options.calls.admit(stream.metadata));
+    this.runOrFail(() => options.calls.authenticate(stream.metadata));
   }
 
   sendTopology(topology: Topology): void {
     if (this.blocked) {
-      this.waiting = topology;
+      this.pendingTopology = topology;
       return;
     }
-    this.write(this.messages.messageFor(this.sent, topology));
-    if (this.takesChanges) this.sent = topology;
+    this.write(this.messages.messageFor(this.lastSentTopology, topology));
+    if (this.acceptsDeltas) this.lastSentTopology = topology;
   }
 
   sendTransfers(orders: readonly TransferOrder[]): void {
@@ -131,11 +131,11 @@ class StreamSession implements NodeSession {
     if (!this.blocked) this.write({ notice: { text } });
   }
 
-  end(why: string): void {
-    this.refuse(new PmError('UNAVAILABLE', why, this.options.otherLeader()));
+  end(reason: string): void {
+    this.fail(new PmError('UNAVAILABLE', reason, this.options.otherLeader()));
   }
 
-  private take(message: SessionRequest): void {
+  private onMessage(message: SessionRequest): void {
     if (this.ended) return;
     if (message.hello) this.hello(message.hello);
     if (message.report) {
@@ -154,12 +154,12 @@ class StreamSession implements NodeSession {
     if (leader !== undefined)
       throw new PmError('UNAVAILABLE', `this PM does not lead, ${leader} does`, leader);
     this.nodeId = hello.nodeId;
-    this.takesChanges = hello.takesChanges;
+    this.acceptsDeltas = hello.takesChanges;
     this.options.manager.openSession(this, hello.clusterId, hello.registrationKey);
     this.attached = true;
   }
 
-  private report(report: ReportNews): void {
+  private report(report: ReportDelta): void {
     if (!this.attached) throw new PmError('INVALID_ARGUMENT', 'report: sent before hello');
     if (report.nodeId !== this.nodeId) {
       throw new PmError(
@@ -167,7 +167,7 @@ class StreamSession implements NodeSession {
         `report: of node ${report.nodeId} in a session of node ${this.nodeId}`,
       );
     }
-    this.options.manager.report(this.replicas.wholeOf(report));
+    this.options.manager.report(this.replicas.applyDelta(report));
   }
 
   private write(message: SessionResponse): void {
@@ -176,23 +176,23 @@ class StreamSession implements NodeSession {
 
   private unblock(): void {
     this.blocked = false;
-    const topology = this.waiting;
-    this.waiting = undefined;
+    const topology = this.pendingTopology;
+    this.pendingTopology = undefined;
     if (topology) this.sendTopology(topology);
   }
 
-  private guarded(run: () => void): void {
+  private runOrFail(run: () => void): void {
     try {
       run();
     } catch (error) {
-      this.refuse(error);
+      this.fail(error);
     }
   }
 
-  private refuse(error: unknown): void {
+  private fail(error: unknown): void {
     if (this.ended) return;
     this.detach();
-    this.stream.emit('error', this.options.calls.failure('Session', error));
+    this.stream.emit('error', this.options.calls.toGrpcStatus('Session', error));
   }
 
   private detach(): void {

@@ -2,7 +2,7 @@
  * What the admin API shows: the durable state and what the nodes last reported, put together. Pure reads.
  */
 
-import { desiredNodeIds, isAsDesired } from '../../cluster/group-members.js';
+import { desiredNodeIds, matchesDesiredMembers } from '../../cluster/group-members.js';
 import { userTables } from '../../cluster/manager-table.js';
 import type { GroupInfo, GroupMember, ReportedConfiguration, TableInfo } from '../../cluster/topology.js';
 import type {
@@ -15,24 +15,24 @@ import type {
 } from '../../rpc/admin/admin-wire.js';
 import { encodeRole } from '../../rpc/placement/placement-wire.js';
 import { encodeMode } from '../../rpc/placement/topology-wire.js';
-import { textOf } from '../../slot/model/position.js';
+import { formatInterval } from '../../slot/model/position.js';
 import { hashRangeOf, intervalOf, isByRange } from '../../slot/model/table-layout.js';
 import { HealthView } from '../health/health-view.js';
-import { missingCopies } from '../health/risks.js';
-import { groupsOf, type State } from '../model.js';
+import { missingReplicas } from '../health/risks.js';
+import { allGroups, type State } from '../model.js';
 import type { NodeRegistry } from '../nodes/registry.js';
-import { countedOn } from '../nodes/removal.js';
+import { nodesNeededBy } from '../nodes/removal.js';
 import { isRecoverable } from '../replicas/quorum.js';
-import { wantedCopies } from '../replicas/replica-count.js';
-import type { Growth } from '../slots/auto-split.js';
-import { WHOLE_TEXTS } from '../slots/load-split-key.js';
+import { targetReplicaCount } from '../replicas/replica-count.js';
+import type { AutoSplitter } from '../slots/auto-split.js';
+import { SPLIT_BLOCKED_MESSAGES } from '../slots/load-split-key.js';
 
 export function clusterView(
   state: State,
   nodeRegistry: NodeRegistry,
   risks: readonly AdminRisk[],
   slotsMax: number,
-  growth?: Pick<Growth, 'whyWhole'>,
+  autoSplitter?: Pick<AutoSplitter, 'splitBlockedReason'>,
 ): AdminCluster {
   const health = new HealthView(nodeRegistry);
   return {
@@ -41,7 +41,7 @@ export function clusterView(
     nodes: nodeViews(state, nodeRegistry),
     tables: userTables(state.tables).map((table) => ({
       ...tableView(table),
-      slotList: table.slots > slotsMax ? [] : slotViews(table, health, 0, table.slots, growth),
+      slotList: table.slots > slotsMax ? [] : slotViews(table, health, 0, table.slots, autoSplitter),
     })),
     risks,
   };
@@ -50,7 +50,7 @@ export function clusterView(
 export function nodeViews(state: State, nodeRegistry: NodeRegistry): readonly AdminNode[] {
   const health = new HealthView(nodeRegistry);
   const leaders = leadersByNode(state, health);
-  const slots = countsByNode(state, nodeRegistry);
+  const slots = slotCountsByNode(state, nodeRegistry);
   return state.nodes.map(({ registrationKey: _secret, boot: _boot, registeredEpoch: _epoch, ...node }) => ({
     ...node,
     draining: node.draining === true,
@@ -70,7 +70,7 @@ export function tableView(table: TableInfo): AdminTable {
     name: table.name,
     slots: table.slots,
     replicas: table.replicas,
-    replicasWanted: wantedCopies(table),
+    replicasWanted: targetReplicaCount(table),
     mode: encodeMode(table.mode),
     passwordProtected: table.passwordHash !== undefined,
     olderPasswordValid: table.olderPasswordHash !== undefined,
@@ -85,11 +85,11 @@ export function slotViews(
   health: HealthView,
   from = 0,
   to = table.slots,
-  growth?: Pick<Growth, 'whyWhole'>,
+  autoSplitter?: Pick<AutoSplitter, 'splitBlockedReason'>,
 ): readonly AdminSlot[] {
   return table.groups.slice(from, to).map(({ groupId }, at) => {
-    const why = growth?.whyWhole(table, groupId);
-    return { ...slotView(table, from + at, health), ...(why && { full: WHOLE_TEXTS[why] }) };
+    const reason = autoSplitter?.splitBlockedReason(table, groupId);
+    return { ...slotView(table, from + at, health), ...(reason && { full: SPLIT_BLOCKED_MESSAGES[reason] }) };
   });
 }
 
@@ -107,10 +107,10 @@ function slotView(table: TableInfo, slot: number, health: HealthView): AdminSlot
     appliedIndex: leader?.report.appliedIndex ?? 0,
     replicas: replicaViews(group, health),
     ...membersView(group, leader?.report.configuration),
-    missingNodeIds: missingCopies(group, health).map(({ nodeId }) => nodeId),
+    missingNodeIds: missingReplicas(group, health).map(({ nodeId }) => nodeId),
     firstHashSlot: first,
     lastHashSlot: last,
-    keysOf: textOf(intervalOf(table, slot)),
+    keysOf: formatInterval(intervalOf(table, slot)),
     isRecoverable: isRecoverable(group, health),
   };
 }
@@ -120,19 +120,19 @@ function membersView(
   group: GroupInfo,
   configuration: ReportedConfiguration | undefined,
 ): Pick<AdminSlot, 'wishedNodeIds' | 'voterNodeIds' | 'learnerNodeIds' | 'joint' | 'asWished'> {
-  const nodesOf = (members: readonly GroupMember[] = []): number[] => members.map(({ nodeId }) => nodeId);
+  const toNodeIds = (members: readonly GroupMember[] = []): number[] => members.map(({ nodeId }) => nodeId);
   return {
     wishedNodeIds: desiredNodeIds(group),
-    voterNodeIds: nodesOf(configuration?.voters),
-    learnerNodeIds: nodesOf(configuration?.learners),
+    voterNodeIds: toNodeIds(configuration?.voters),
+    learnerNodeIds: toNodeIds(configuration?.learners),
     joint: configuration?.joint ?? false,
-    asWished: configuration !== undefined && isAsDesired(group, configuration),
+    asWished: configuration !== undefined && matchesDesiredMembers(group, configuration),
   };
 }
 
 /** The desired members, and other nodes that report a replica of the group. */
 function replicaViews(group: GroupInfo, health: HealthView): readonly AdminReplica[] {
-  const nodeIds = new Set([...desiredNodeIds(group), ...health.holdersOf(group.groupId)]);
+  const nodeIds = new Set([...desiredNodeIds(group), ...health.nodesWithReplica(group.groupId)]);
   const leaderNodeId = health.leaderOf(group.groupId)?.nodeId ?? 0;
   return [...nodeIds].map((nodeId) => {
     const replica = health.replicaOf(nodeId, group.groupId);
@@ -145,20 +145,20 @@ function replicaViews(group: GroupInfo, health: HealthView): readonly AdminRepli
       appliedIndex: replica?.appliedIndex ?? 0,
       keys: replica?.keys ?? 0,
       bytes: replica?.bytes ?? 0,
-      damaged: health.damageOf(nodeId, group.groupId)?.why ?? '',
+      damaged: health.getCorruption(nodeId, group.groupId)?.why ?? '',
       unreachable: health.isAlive(nodeId) && health.arePartitioned(leaderNodeId, nodeId),
       lagMs: health.lagMs(group.groupId, nodeId),
     };
   });
 }
 
-/** For each node, how many slots may still need it (`countedOn`), in one pass over the slots. */
-function countsByNode(state: State, nodeRegistry: NodeRegistry): ReadonlyMap<number, number> {
+/** For each node, how many slots may still need it (`nodesNeededBy`), in one pass over the slots. */
+function slotCountsByNode(state: State, nodeRegistry: NodeRegistry): ReadonlyMap<number, number> {
   const counts = new Map<number, number>();
   const nodeIds = state.nodes.map(({ nodeId }) => nodeId);
-  const unheard = nodeIds.filter((nodeId) => nodeRegistry.pidOf(nodeId) === 0);
-  for (const group of groupsOf(state))
-    for (const nodeId of countedOn(group, unheard, nodeRegistry))
+  const unreported = nodeIds.filter((nodeId) => nodeRegistry.pidOf(nodeId) === 0);
+  for (const group of allGroups(state))
+    for (const nodeId of nodesNeededBy(group, unreported, nodeRegistry))
       counts.set(nodeId, (counts.get(nodeId) ?? 0) + 1);
   return counts;
 }

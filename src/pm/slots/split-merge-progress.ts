@@ -1,25 +1,25 @@
 /** Progress of an operation that changes a table's number of slots, and whether all nodes support such operations. */
 
-import { changingGroups } from '../../cluster/changing-groups.js';
+import { splittingOrMergingGroups } from '../../cluster/changing-groups.js';
 import { SPLITS_LEVEL } from '../../cluster/features.js';
 import type { TableInfo } from '../../cluster/topology.js';
 import { PmError } from '../errors.js';
-import { featureLevelOf, type State } from '../model.js';
+import { clusterFeatureLevel, type State } from '../model.js';
 import type { Operation } from '../operations/operation.js';
 
 /** How many slots are still to be made or removed. */
-export function slotsLeft({ kind, groupId, slots }: Operation, table: TableInfo): number {
-  if (kind !== 'slots') return changingGroups(table).has(groupId!) ? 1 : 0;
-  return Math.max(Math.abs(slots! - table.slots), changingGroups(table).size > 0 ? 1 : 0);
+export function remainingSlotChanges({ kind, groupId, slots }: Operation, table: TableInfo): number {
+  if (kind !== 'slots') return splittingOrMergingGroups(table).has(groupId!) ? 1 : 0;
+  return Math.max(Math.abs(slots! - table.slots), splittingOrMergingGroups(table).size > 0 ? 1 : 0);
 }
 
-export function knowsSplits(state: State): boolean {
-  return featureLevelOf(state) >= SPLITS_LEVEL;
+export function supportsSplits(state: State): boolean {
+  return clusterFeatureLevel(state) >= SPLITS_LEVEL;
 }
 
-export function refuseOlderNodes(state: State): void {
-  if (knowsSplits(state)) return;
-  const why =
+export function requireSplitSupport(state: State): void {
+  if (supportsSplits(state)) return;
+  const reason =
     'slots can be split and merged once all nodes are of a version that knows how: one that is older is registered';
-  throw new PmError('FAILED_PRECONDITION', why);
+  throw new PmError('FAILED_PRECONDITION', reason);
 }

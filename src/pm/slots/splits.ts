@@ -5,17 +5,24 @@
  * new slot's group (`sisterId`) reports a leader. The old slot keeps its number, and the new one gets the next.
  */
 
-import { changingGroups } from '../../cluster/changing-groups.js';
+import { splittingOrMergingGroups } from '../../cluster/changing-groups.js';
 import type { Cut, GroupMember, Position, TableInfo } from '../../cluster/topology.js';
 import { HASH_SLOTS } from '../../slot/model/hash-slot.js';
-import { CUT_BYTES_MAX, compared, isBefore, isWithin, shown, textOf } from '../../slot/model/position.js';
-import { hashRangeOf, intervalOf, isByRange, withNewSlot } from '../../slot/model/table-layout.js';
+import {
+  comparePositions,
+  formatInterval,
+  formatPosition,
+  isBefore,
+  isWithin,
+  SPLIT_KEY_BYTES_MAX,
+} from '../../slot/model/position.js';
+import { hashRangeOf, intervalOf, isByRange, tableAfterSplit } from '../../slot/model/table-layout.js';
 import { invariant } from '../../util/assert.js';
 import { PmError } from '../errors.js';
-import { type Change, type State, slotNamed, tableNamed } from '../model.js';
+import { type Change, findTable, requireSlot, type State } from '../model.js';
 
 /** The most splits of one table at a time: during each, clients of the slot wait for a moment. */
-export const CUTS_AT_ONCE = 4;
+export const CONCURRENT_SPLITS_MAX = 4;
 
 /** What slots' leaders report. */
 export interface LeadersView {
@@ -25,118 +32,123 @@ export interface LeadersView {
 }
 
 /** Where to split a slot: at a hash slot or, in a table by range, before a key. Neither: in the middle. */
-export interface CutPlace {
+export interface SplitPoint {
   readonly hashSlot?: number;
   readonly key?: string;
 }
 
-export function cutOf(
+export function planSplit(
   state: State,
   name: string,
   slot: number,
   view: LeadersView,
-  place: CutPlace = {},
+  splitPoint: SplitPoint = {},
 ): Change {
-  const { groupId } = slotNamed(state, name, slot);
-  const table = tableNamed(state, name)!;
-  if (changingGroups(table).has(groupId)) refuse(`slot ${slot} of ${name} is being split or merged already`);
-  const asked = isByRange(table) ? place.key : place.hashSlot;
-  if (asked === undefined && place.key !== undefined)
-    refuse(`slots of ${name} are split at hash slots: ${shown(place.key)} is none`);
-  if (isByRange(table) && (place.key?.length ?? 0) > CUT_BYTES_MAX)
-    refuse(`slots are split before names of at most ${CUT_BYTES_MAX} bytes`);
-  const cutAt = asked ?? middleOf(table, slot, view);
-  if (cutAt === undefined) refuse(`slot ${slot} of ${name} ${whyUncut(table)}`);
+  const { groupId } = requireSlot(state, name, slot);
+  const table = findTable(state, name)!;
+  if (splittingOrMergingGroups(table).has(groupId))
+    reject(`slot ${slot} of ${name} is being split or merged already`);
+  const requested = isByRange(table) ? splitPoint.key : splitPoint.hashSlot;
+  if (requested === undefined && splitPoint.key !== undefined)
+    reject(`slots of ${name} are split at hash slots: ${formatPosition(splitPoint.key)} is none`);
+  if (isByRange(table) && (splitPoint.key?.length ?? 0) > SPLIT_KEY_BYTES_MAX)
+    reject(`slots are split before names of at most ${SPLIT_KEY_BYTES_MAX} bytes`);
+  const splitKey = requested ?? findMidpoint(table, slot, view);
+  if (splitKey === undefined) reject(`slot ${slot} of ${name} ${noSplitKeyMessage(table)}`);
   const { from, to } = intervalOf(table, slot);
-  if (!isBefore(from, cutAt) || !isBefore(cutAt, to))
-    refuse(`${shown(cutAt)} is no place to split slot ${slot} of ${name}, which has ${textOf({ from, to })}`);
+  if (!isBefore(from, splitKey) || !isBefore(splitKey, to))
+    reject(
+      `${formatPosition(splitKey)} is no place to split slot ${slot} of ${name}, which has ${formatInterval({ from, to })}`,
+    );
   if (table.slots + (table.cuts?.length ?? 0) >= HASH_SLOTS)
-    refuse(`table ${name} has as many slots as can be`);
-  return withCuts(state, asChosen(table), [{ groupId, at: cutAt }]);
+    reject(`table ${name} has as many slots as can be`);
+  return addSplits(state, pinSlotCount(table), [{ groupId, at: splitKey }]);
 }
 
-function whyUncut(table: TableInfo): string {
+function noSplitKeyMessage(table: TableInfo): string {
   return isByRange(table)
     ? 'has no known place to split it yet: its leader looks for one every half a minute. Or name a key with --at'
     : "has a single hash slot, which can't be split";
 }
 
 /** The place that halves the slot; undefined when there is none, or it isn't known. */
-export function middleOf(table: TableInfo, slot: number, view: LeadersView): Position | undefined {
+export function findMidpoint(table: TableInfo, slot: number, view: LeadersView): Position | undefined {
   if (!isByRange(table)) {
     const { first, last } = hashRangeOf(table, slot);
     return first < last ? Math.floor((first + last + 1) / 2) : undefined;
   }
   const { from, to } = intervalOf(table, slot);
-  const cutAt = view.leaderOf(table.groups[slot]!.groupId)?.report.cutAt;
-  return cutAt !== undefined && cutAt !== from && isWithin(cutAt, { from, to }) ? cutAt : undefined;
+  const splitKey = view.leaderOf(table.groups[slot]!.groupId)?.report.cutAt;
+  return splitKey !== undefined && splitKey !== from && isWithin(splitKey, { from, to })
+    ? splitKey
+    : undefined;
 }
 
 /** The size by which slots are compared: their hash slots or, in a table by range, their keys. */
-export function sizeOf(table: TableInfo, slot: number, view: LeadersView): number {
+export function slotSize(table: TableInfo, slot: number, view: LeadersView): number {
   if (isByRange(table)) return view.leaderOf(table.groups[slot]!.groupId)?.report.keys ?? 0;
   const { first, last } = hashRangeOf(table, slot);
   return last - first + 1;
 }
 
 /** Makes the table's present number of slots count as chosen by an operator: PM doesn't merge below it by itself (auto-split.ts). */
-export function asChosen({ chosenSlots: _older, ...table }: TableInfo): TableInfo {
+export function pinSlotCount({ chosenSlots: _previous, ...table }: TableInfo): TableInfo {
   return table;
 }
 
 /** A slot takes part in one split or merge at a time: nodes would carry out only the first one that they find. */
-export function requireUnchanging(table: TableInfo, groupIds: readonly number[]): void {
-  const changing = changingGroups(table);
+export function assertNotSplittingOrMerging(table: TableInfo, groupIds: readonly number[]): void {
+  const changing = splittingOrMergingGroups(table);
   const isEachNew = new Set([...changing, ...groupIds]).size === changing.size + groupIds.length;
   invariant(isEachNew, 'a slot is to be split or merged twice at a time', { table: table.name, groupIds });
 }
 
-export type WantedCut = Pick<Cut, 'groupId' | 'at'>;
+export type SplitRequest = Pick<Cut, 'groupId' | 'at'>;
 
 /** Adds the cuts to the table, with group ids for the new slots. */
-export function withCuts({ cluster }: State, table: TableInfo, wanted: readonly WantedCut[]): Change {
-  requireUnchanging(
+export function addSplits({ cluster }: State, table: TableInfo, wanted: readonly SplitRequest[]): Change {
+  assertNotSplittingOrMerging(
     table,
     wanted.map(({ groupId }) => groupId),
   );
-  const cuts = wanted.map((cut, i) => ({ ...cut, sisterId: cluster.nextGroupId + i }));
+  const splits = wanted.map((split, i) => ({ ...split, sisterId: cluster.nextGroupId + i }));
   return {
-    putTable: { ...table, cuts: [...(table.cuts ?? []), ...cuts] },
-    cluster: { nextGroupId: cluster.nextGroupId + cuts.length },
+    putTable: { ...table, cuts: [...(table.cuts ?? []), ...splits] },
+    cluster: { nextGroupId: cluster.nextGroupId + splits.length },
   };
 }
 
 /** Splits of the largest slots that aren't changing: as many as may begin now for the table to get `wanted` slots. */
-export function nextCuts(table: TableInfo, wanted: number, view: LeadersView): readonly WantedCut[] {
-  const { cuts = [], groups, slots } = table;
-  const room = Math.min(CUTS_AT_ONCE, wanted - slots) - cuts.length;
-  if (room <= 0) return [];
-  const changing = changingGroups(table);
+export function chooseSplits(table: TableInfo, wanted: number, view: LeadersView): readonly SplitRequest[] {
+  const { cuts: splits = [], groups, slots } = table;
+  const available = Math.min(CONCURRENT_SPLITS_MAX, wanted - slots) - splits.length;
+  if (available <= 0) return [];
+  const changing = splittingOrMergingGroups(table);
   return groups
     .flatMap(({ groupId }, slot) => {
-      const at = changing.has(groupId) ? undefined : middleOf(table, slot, view);
-      return at === undefined ? [] : [{ groupId, at, size: sizeOf(table, slot, view) }];
+      const at = changing.has(groupId) ? undefined : findMidpoint(table, slot, view);
+      return at === undefined ? [] : [{ groupId, at, size: slotSize(table, slot, view) }];
     })
-    .sort((one, other) => other.size - one.size || compared(one.at, other.at))
-    .slice(0, room)
+    .sort((a, b) => b.size - a.size || comparePositions(a.at, b.at))
+    .slice(0, available)
     .map(({ groupId, at }) => ({ groupId, at }));
 }
 
 /** The change that records finished splits, in the first table that has any; undefined if there are none. */
-export function doneCuts(
+export function completeFinishedSplits(
   state: State,
   votersOf: (groupId: number) => readonly GroupMember[] | undefined,
 ): Change | undefined {
   for (const table of state.tables) {
-    const now = (table.cuts ?? []).reduce((one, cut) => {
-      const voters = votersOf(cut.sisterId);
-      return voters === undefined ? one : withNewSlot(one, cut, voters);
+    const updated = (table.cuts ?? []).reduce((current, split) => {
+      const voters = votersOf(split.sisterId);
+      return voters === undefined ? current : tableAfterSplit(current, split, voters);
     }, table);
-    if (now !== table) return { putTable: now };
+    if (updated !== table) return { putTable: updated };
   }
   return undefined;
 }
 
-function refuse(why: string): never {
-  throw new PmError('FAILED_PRECONDITION', why);
+function reject(reason: string): never {
+  throw new PmError('FAILED_PRECONDITION', reason);
 }

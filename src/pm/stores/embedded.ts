@@ -10,7 +10,7 @@ import { dirname } from 'node:path';
 import { ClassicLevel } from 'classic-level';
 import type { Env } from '../../runtime/env.js';
 import { invariant } from '../../util/assert.js';
-import { syncFolder } from '../../util/sync-directory.js';
+import { syncDirectory } from '../../util/sync-directory.js';
 import {
   type Campaign,
   type CampaignHandlers,
@@ -41,13 +41,13 @@ export interface StoredRecord {
 }
 
 export class EmbeddedStore implements MetadataStore {
-  get trouble(): string | undefined {
-    return this.failed;
+  get unavailableReason(): string | undefined {
+    return this.writeError;
   }
 
   private readonly watches: WatchList;
-  private tail: Promise<unknown> = Promise.resolve();
-  private failed: string | undefined;
+  private txnQueue: Promise<unknown> = Promise.resolve();
+  private writeError: string | undefined;
   private campaigning = false;
   private writtenBytes = 0;
 
@@ -60,14 +60,18 @@ export class EmbeddedStore implements MetadataStore {
     this.watches = new WatchList(env);
   }
 
-  static async open(folder: string, env: Env, reopenAfterBytes = REOPEN_AFTER_BYTES): Promise<EmbeddedStore> {
-    const database = new ClassicLevel<string, string>(folder);
+  static async open(
+    directory: string,
+    env: Env,
+    reopenAfterBytes = REOPEN_AFTER_BYTES,
+  ): Promise<EmbeddedStore> {
+    const database = new ClassicLevel<string, string>(directory);
     try {
       await database.open();
     } catch (error) {
-      throw new StoreError(openingMessage(folder, error));
+      throw new StoreError(describeOpenError(directory, error));
     }
-    await makeDurable(database, folder);
+    await makeDurable(database, directory);
     return new EmbeddedStore(database, await readAll(database), env, reopenAfterBytes);
   }
 
@@ -80,8 +84,8 @@ export class EmbeddedStore implements MetadataStore {
   }
 
   txn(compares: readonly StoreCompare[], writes: readonly StoreWrite[]): Promise<TxnResult> {
-    const result = this.tail.then(() => this.runTxn(compares, writes));
-    this.tail = result.catch(() => undefined);
+    const result = this.txnQueue.then(() => this.runTxn(compares, writes));
+    this.txnQueue = result.catch(() => undefined);
     return result;
   }
 
@@ -95,15 +99,15 @@ export class EmbeddedStore implements MetadataStore {
     return {
       resign: async () => {
         this.campaigning = false;
-        const held = this.map.get(LEADER_KEY);
-        if (held) await this.txn([held], [{ kind: 'delete', key: LEADER_KEY }]);
+        const leaderRecord = this.map.get(LEADER_KEY);
+        if (leaderRecord) await this.txn([leaderRecord], [{ kind: 'delete', key: LEADER_KEY }]);
       },
     };
   }
 
   async close(): Promise<void> {
     this.watches.clear();
-    await this.tail;
+    await this.txnQueue;
     await this.database.close();
   }
 
@@ -120,8 +124,8 @@ export class EmbeddedStore implements MetadataStore {
 
   private async runTxn(compares: readonly StoreCompare[], writes: readonly StoreWrite[]): Promise<TxnResult> {
     // A failed write may or may not have reached the disk: only reopening the store shows which.
-    if (this.failed !== undefined) throw new StoreError(this.failed);
-    if (!this.map.holds(compares)) return { kind: 'conflict' };
+    if (this.writeError !== undefined) throw new StoreError(this.writeError);
+    if (!this.map.satisfies(compares)) return { kind: 'conflict' };
     const changes = this.map.plan(writes);
     const { revision } = this.map;
     if (changes.length > 0) await this.save(changes);
@@ -148,9 +152,9 @@ export class EmbeddedStore implements MetadataStore {
       }
       await batch.write({ sync: true });
     } catch (error) {
-      this.failed = `metadata could not be written, restart PM when the disk is well: ${String(error)}`;
-      this.env.log.error(this.failed);
-      throw new StoreError(this.failed);
+      this.writeError = `metadata could not be written, restart PM when the disk is well: ${String(error)}`;
+      this.env.log.error(this.writeError);
+      throw new StoreError(this.writeError);
     }
   }
 
@@ -166,10 +170,10 @@ function encodeRecord(record: StoreRecord): string {
 }
 
 /** Syncs a new database and its folder's directory entry: otherwise it may fail to open after a power cut. */
-async function makeDurable(database: ClassicLevel<string, string>, folder: string): Promise<void> {
+async function makeDurable(database: ClassicLevel<string, string>, directory: string): Promise<void> {
   if ((await database.get(REVISION_KEY)) !== undefined) return;
   await database.put(REVISION_KEY, '0', { sync: true });
-  for (const path of [folder, dirname(folder)]) await syncFolder(path);
+  for (const path of [directory, dirname(directory)]) await syncDirectory(path);
 }
 
 async function readAll(database: ClassicLevel<string, string>): Promise<RevisionedMap> {
@@ -182,10 +186,10 @@ async function readAll(database: ClassicLevel<string, string>): Promise<Revision
   return new RevisionedMap(revision, records);
 }
 
-function openingMessage(folder: string, error: unknown): string {
+function describeOpenError(directory: string, error: unknown): string {
   const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
   if (cause instanceof Error && 'code' in cause && cause.code === 'LEVEL_LOCKED') {
-    return `${folder} is in use by another process`;
+    return `${directory} is in use by another process`;
   }
-  return `${folder} could not be opened: ${cause instanceof Error ? cause.message : String(cause)}`;
+  return `${directory} could not be opened: ${cause instanceof Error ? cause.message : String(cause)}`;
 }

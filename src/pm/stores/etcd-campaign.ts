@@ -14,7 +14,7 @@ import {
   type StoreRecord,
   type Watch,
 } from '../store.js';
-import { guarded } from './etcd-client.js';
+import { withStoreErrors } from './etcd-client.js';
 
 const RETRY_FIRST_MS = 200;
 const RETRY_MAX_MS = 3000;
@@ -66,7 +66,7 @@ export class EtcdCampaign implements Campaign {
     this.handlers.onLeader(holder?.value);
     if (this.electedRevision !== undefined && holder?.revision !== this.electedRevision) {
       if (holder === undefined || holder.revision > this.electedRevision)
-        this.lose('the leader key was taken away');
+        this.loseLeadership('the leader key was taken away');
     }
     this.attempt();
   }
@@ -89,9 +89,9 @@ export class EtcdCampaign implements Campaign {
 
   private async tryOnce(): Promise<void> {
     const lease = this.newLease();
-    const leaseId = await guarded(() => lease.grant());
+    const leaseId = await withStoreErrors(() => lease.grant());
     const key = Buffer.from(this.prefix + LEADER_KEY);
-    const answer = await guarded(() =>
+    const reply = await withStoreErrors(() =>
       this.client.kv.txn({
         compare: [{ key, target: 'Create', result: 'Equal', create_revision: 0 }],
         success: [{ request_put: { key, value: Buffer.from(this.candidate), lease: leaseId } }],
@@ -99,9 +99,9 @@ export class EtcdCampaign implements Campaign {
     );
     if (this.resigned || this.lease !== lease) return void lease.revoke().catch(() => undefined);
     // Another PM was faster. The watch reports when its key is gone.
-    if (!answer.succeeded) return this.dropLease();
+    if (!reply.succeeded) return this.dropLease();
     this.retryMs = RETRY_FIRST_MS;
-    this.electedRevision = Number(answer.header.revision);
+    this.electedRevision = Number(reply.header.revision);
     this.handlers.onElected({ key: LEADER_KEY, revision: this.electedRevision });
   }
 
@@ -111,17 +111,17 @@ export class EtcdCampaign implements Campaign {
     lease.on('lost', (error) => {
       if (this.lease !== lease) return;
       this.lease = undefined;
-      this.lose(`lease lost: ${error.message}`);
+      this.loseLeadership(`lease lost: ${error.message}`);
     });
     this.lease = lease;
     return lease;
   }
 
-  private lose(why: string): void {
+  private loseLeadership(reason: string): void {
     if (this.electedRevision === undefined) return;
     this.electedRevision = undefined;
     this.dropLease();
-    this.handlers.onLost(why);
+    this.handlers.onLost(reason);
   }
 
   private dropLease(): void {

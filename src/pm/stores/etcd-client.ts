@@ -20,7 +20,7 @@ export interface EtcdStoreOptions {
 type HostPolicy = ReturnType<NonNullable<NonNullable<IOptions['faultHandling']>['host']>>;
 
 /** A policy without a circuit breaker: it calls a host however often that has failed. etcd3 uses only `execute` of a policy. */
-const CALL_ALWAYS = {
+const NO_CIRCUIT_BREAKER = {
   execute: async (call: (context: object) => unknown) => call({ signal: new AbortController().signal }),
 } as unknown as HostPolicy;
 
@@ -28,7 +28,7 @@ const CALL_ALWAYS = {
 const RECEIVE_BYTES_MAX = 64 * 1024 * 1024;
 
 /** Errors of etcd that a retry doesn't cure, each with advice for the operator. */
-const REFUSALS: readonly (readonly [sign: RegExp, remedy: string])[] = [
+const PERMANENT_ERRORS: readonly (readonly [pattern: RegExp, remedy: string])[] = [
   [
     /database space exceeded/,
     'it has no space left and takes no writes: compact and defragment it, or raise --quota-backend-bytes, then etcdctl alarm disarm',
@@ -37,12 +37,12 @@ const REFUSALS: readonly (readonly [sign: RegExp, remedy: string])[] = [
 ];
 
 /** Runs a call and turns any failure, also one thrown at once, into a StoreError. */
-export async function guarded<T>(call: () => Promise<T>): Promise<T> {
+export async function withStoreErrors<T>(call: () => Promise<T>): Promise<T> {
   try {
     return await call();
   } catch (error) {
     const message = error instanceof Error ? error.message : String(error);
-    const remedy = REFUSALS.find(([sign]) => sign.test(message))?.[1];
+    const remedy = PERMANENT_ERRORS.find(([pattern]) => pattern.test(message))?.[1];
     throw new StoreError(`etcd: ${remedy ?? message}`, remedy !== undefined);
   }
 }
@@ -60,12 +60,14 @@ export function clientOptions(options: EtcdStoreOptions): IOptions {
       'grpc.enable_http_proxy': 0,
       'grpc.max_receive_message_length': RECEIVE_BYTES_MAX,
     },
-    faultHandling: { host: () => CALL_ALWAYS },
-    ...(options.username !== undefined ? { auth: loginOf(options.username, options.password ?? '') } : {}),
+    faultHandling: { host: () => NO_CIRCUIT_BREAKER },
+    ...(options.username !== undefined
+      ? { auth: credentials(options.username, options.password ?? '') }
+      : {}),
   };
 }
 
-function loginOf(username: string, password: string | (() => string)): NonNullable<IOptions['auth']> {
+function credentials(username: string, password: string | (() => string)): NonNullable<IOptions['auth']> {
   return {
     username,
     get password() {

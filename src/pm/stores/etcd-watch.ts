@@ -19,7 +19,7 @@ interface WatchResponse {
 }
 
 interface WatchStream {
-  on(event: 'data', run: (answer: WatchResponse) => void): unknown;
+  on(event: 'data', run: (response: WatchResponse) => void): unknown;
   on(event: 'error', run: (error: Error) => void): unknown;
   on(event: 'end', run: () => void): unknown;
   write(request: object): void;
@@ -31,7 +31,7 @@ interface EtcdWatchOptions {
   list(): Promise<StoreView>;
   openStream(): Promise<unknown>;
   readonly range: { readonly key: Buffer; readonly range_end: Buffer };
-  nameOf(key: Buffer): string;
+  decodeKey(key: Buffer): string;
   onClosed(): void;
 }
 
@@ -48,7 +48,7 @@ export class EtcdWatch implements Watch {
     private readonly handlers: WatchHandlers,
     private readonly options: EtcdWatchOptions,
   ) {
-    this.timer = options.env.after(0, () => void this.begin());
+    this.timer = options.env.after(0, () => void this.start());
   }
 
   close(): void {
@@ -58,7 +58,7 @@ export class EtcdWatch implements Watch {
     this.options.onClosed();
   }
 
-  private async begin(): Promise<void> {
+  private async start(): Promise<void> {
     try {
       const view = await this.options.list();
       if (this.closed) return;
@@ -67,45 +67,46 @@ export class EtcdWatch implements Watch {
       if (this.closed) return stream.cancel();
       this.follow(stream, view.revision + 1);
     } catch (error) {
-      this.beginAgain(error instanceof Error ? error.message : String(error));
+      this.restart(error instanceof Error ? error.message : String(error));
     }
   }
 
   private follow(stream: WatchStream, startRevision: number): void {
     this.stream = stream;
-    const broken = (why: string): void => {
-      if (this.stream === stream) this.beginAgain(why);
+    const onFailure = (reason: string): void => {
+      if (this.stream === stream) this.restart(reason);
     };
-    stream.on('error', (error) => broken(error.message));
-    stream.on('end', () => broken('stream ended'));
-    stream.on('data', (answer) => {
-      if (this.stream === stream) this.take(answer);
+    stream.on('error', (error) => onFailure(error.message));
+    stream.on('end', () => onFailure('stream ended'));
+    stream.on('data', (response) => {
+      if (this.stream === stream) this.onResponse(response);
     });
     stream.write({ create_request: { ...this.options.range, start_revision: startRevision } });
   }
 
-  private take(answer: WatchResponse): void {
-    if (answer.canceled) {
-      this.beginAgain(`canceled: ${answer.cancel_reason || 'history compacted'}`);
+  private onResponse(response: WatchResponse): void {
+    if (response.canceled) {
+      this.restart(`canceled: ${response.cancel_reason || 'history compacted'}`);
       return;
     }
     this.backoffMs = BACKOFF_FIRST_MS;
-    if (answer.events.length > 0) this.handlers.onChanges(answer.events.map((event) => this.change(event)));
+    if (response.events.length > 0)
+      this.handlers.onChanges(response.events.map((event) => this.toStoreChange(event)));
   }
 
-  private change(event: WatchResponse['events'][number]): StoreChange {
-    const key = this.options.nameOf(event.kv.key);
+  private toStoreChange(event: WatchResponse['events'][number]): StoreChange {
+    const key = this.options.decodeKey(event.kv.key);
     const revision = Number(event.kv.mod_revision);
     if (event.type === 'Delete') return { kind: 'delete', key, revision };
     return { kind: 'put', record: { key, value: event.kv.value.toString(), revision } };
   }
 
-  private beginAgain(why: string): void {
+  private restart(reason: string): void {
     this.dropStream();
     if (this.closed) return;
-    this.options.env.log.warn('etcd watch interrupted', { why, retryMs: this.backoffMs });
+    this.options.env.log.warn('etcd watch interrupted', { why: reason, retryMs: this.backoffMs });
     this.timer?.cancel();
-    this.timer = this.options.env.after(this.backoffMs, () => void this.begin());
+    this.timer = this.options.env.after(this.backoffMs, () => void this.start());
     this.backoffMs = Math.min(this.backoffMs * 2, BACKOFF_MAX_MS);
   }
 

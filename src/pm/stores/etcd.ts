@@ -30,17 +30,17 @@ import type {
   WatchHandlers,
 } from '../store.js';
 import { EtcdCampaign } from './etcd-campaign.js';
-import { clientOptions, type EtcdStoreOptions, guarded } from './etcd-client.js';
+import { clientOptions, type EtcdStoreOptions, withStoreErrors } from './etcd-client.js';
 import { EtcdWatch } from './etcd-watch.js';
 
-const NO_ANSWER = /UNAVAILABLE|DEADLINE_EXCEEDED|No connection|ECONN|timed out|deadline/i;
+const UNREACHABLE_PATTERN = /UNAVAILABLE|DEADLINE_EXCEEDED|No connection|ECONN|timed out|deadline/i;
 
 /** etcd's request limit keeps records below 1.5 MiB, so a page stays below `RECEIVE_BYTES_MAX`. */
 const PAGE_RECORDS = 32;
 
 export class EtcdStore implements MetadataStore {
   /** Why the last call failed; undefined if it didn't. This stays current, because the watches keep retrying while etcd is unreachable. */
-  trouble: string | undefined;
+  unavailableReason: string | undefined;
   private readonly client: Etcd3;
   private readonly env: Env;
   private readonly prefix: string;
@@ -55,46 +55,46 @@ export class EtcdStore implements MetadataStore {
   }
 
   async get(key: string): Promise<StoreRecord | undefined> {
-    const answer = await this.ask(() => this.client.kv.range({ key: this.bytes(key) }));
-    return answer.kvs.map((kv) => this.record(kv))[0];
+    const response = await this.request(() => this.client.kv.range({ key: this.encodeKey(key) }));
+    return response.kvs.map((kv) => this.toRecord(kv))[0];
   }
 
   async list(prefix: string): Promise<StoreView> {
-    const end = prefixEnd(this.bytes(prefix));
+    const end = prefixEnd(this.encodeKey(prefix));
     const records: StoreRecord[] = [];
-    let key = this.bytes(prefix);
+    let key = this.encodeKey(prefix);
     for (let revision: string | undefined; ; ) {
       const range = { key, range_end: end, limit: PAGE_RECORDS, ...(revision !== undefined && { revision }) };
-      const answer = await this.ask(() => this.client.kv.range(range));
-      revision ??= answer.header.revision;
+      const response = await this.request(() => this.client.kv.range(range));
+      revision ??= response.header.revision;
       pushAll(
         records,
-        answer.kvs.map((kv) => this.record(kv)),
+        response.kvs.map((kv) => this.toRecord(kv)),
       );
-      const last = answer.kvs.at(-1);
-      if (!answer.more || last === undefined) return { revision: Number(revision), records };
+      const last = response.kvs.at(-1);
+      if (!response.more || last === undefined) return { revision: Number(revision), records };
       key = Buffer.concat([last.key, Buffer.alloc(1)]);
     }
   }
 
   async txn(compares: readonly StoreCompare[], writes: readonly StoreWrite[]): Promise<TxnResult> {
-    const answer = await this.ask(() =>
+    const response = await this.request(() =>
       this.client.kv.txn({
         compare: compares.map(({ key, revision }) => ({
-          key: this.bytes(key),
+          key: this.encodeKey(key),
           target: 'Mod' as const,
           result: 'Equal' as const,
           mod_revision: revision,
         })),
         success: writes.map((write) =>
           write.kind === 'put'
-            ? { request_put: { key: this.bytes(write.key), value: Buffer.from(write.value) } }
-            : { request_delete_range: { key: this.bytes(write.key) } },
+            ? { request_put: { key: this.encodeKey(write.key), value: Buffer.from(write.value) } }
+            : { request_delete_range: { key: this.encodeKey(write.key) } },
         ),
       }),
     );
-    return answer.succeeded
-      ? { kind: 'committed', revision: Number(answer.header.revision) }
+    return response.succeeded
+      ? { kind: 'committed', revision: Number(response.header.revision) }
       : { kind: 'conflict' };
   }
 
@@ -103,8 +103,8 @@ export class EtcdStore implements MetadataStore {
       env: this.env,
       list: () => this.list(prefix),
       openStream: () => this.client.watchClient.watch(),
-      range: { key: this.bytes(prefix), range_end: prefixEnd(this.bytes(prefix)) },
-      nameOf: (key) => this.name(key),
+      range: { key: this.encodeKey(prefix), range_end: prefixEnd(this.encodeKey(prefix)) },
+      decodeKey: (key) => this.decodeKey(key),
       onClosed: () => this.watches.delete(watch),
     });
     this.watches.add(watch);
@@ -120,29 +120,31 @@ export class EtcdStore implements MetadataStore {
     this.client.close();
   }
 
-  private async ask<Answer>(call: () => Promise<Answer>): Promise<Answer> {
+  private async request<Response>(call: () => Promise<Response>): Promise<Response> {
     try {
-      const answer = await guarded(call);
-      this.trouble = undefined;
-      return answer;
+      const response = await withStoreErrors(call);
+      this.unavailableReason = undefined;
+      return response;
     } catch (error) {
       const { message } = error as Error;
-      const why = NO_ANSWER.test(message) ? 'does not answer' : `answers ${message.replace(/^etcd: /, '')}`;
-      this.trouble = `etcd at ${this.options.hosts.join(', ').replace(/https?:\/\//g, '')} ${why}`;
+      const reason = UNREACHABLE_PATTERN.test(message)
+        ? 'does not answer'
+        : `answers ${message.replace(/^etcd: /, '')}`;
+      this.unavailableReason = `etcd at ${this.options.hosts.join(', ').replace(/https?:\/\//g, '')} ${reason}`;
       throw error;
     }
   }
 
-  private bytes(key: string): Buffer {
+  private encodeKey(key: string): Buffer {
     return Buffer.from(this.prefix + key);
   }
 
-  private name(key: Buffer): string {
+  private decodeKey(key: Buffer): string {
     return key.toString().slice(this.prefix.length);
   }
 
-  private record(kv: { key: Buffer; value: Buffer; mod_revision: string }): StoreRecord {
-    return { key: this.name(kv.key), value: kv.value.toString(), revision: Number(kv.mod_revision) };
+  private toRecord(kv: { key: Buffer; value: Buffer; mod_revision: string }): StoreRecord {
+    return { key: this.decodeKey(kv.key), value: kv.value.toString(), revision: Number(kv.mod_revision) };
   }
 }
 

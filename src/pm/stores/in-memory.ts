@@ -32,7 +32,7 @@ export class RevisionedMap {
     return { revision: this.revision, records: records.sort((a, b) => (a.key < b.key ? -1 : 1)) };
   }
 
-  holds(compares: readonly StoreCompare[]): boolean {
+  satisfies(compares: readonly StoreCompare[]): boolean {
     return compares.every(({ key, revision }) => (this.records.get(key)?.revision ?? 0) === revision);
   }
 
@@ -92,15 +92,15 @@ export class WatchList {
 
   publish(changes: readonly StoreChange[]): void {
     for (const watcher of this.watchers) {
-      const seen = changes.filter((change) => changedKey(change).startsWith(watcher.prefix));
-      if (seen.length > 0) this.deliver(watcher, () => watcher.handlers.onChanges(seen));
+      const matching = changes.filter((change) => changedKey(change).startsWith(watcher.prefix));
+      if (matching.length > 0) this.deliver(watcher, () => watcher.handlers.onChanges(matching));
     }
   }
 
   /** Sends every watcher a new snapshot: changes may have been missed. */
-  restart(viewOf: (prefix: string) => StoreView): void {
+  restart(snapshotFor: (prefix: string) => StoreView): void {
     for (const watcher of this.watchers) {
-      const view = viewOf(watcher.prefix);
+      const view = snapshotFor(watcher.prefix);
       this.deliver(watcher, () => watcher.handlers.onSnapshot(view));
     }
   }

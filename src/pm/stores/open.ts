@@ -10,20 +10,20 @@ import { EmbeddedStore } from './embedded.js';
 import { EtcdStore } from './etcd.js';
 
 export async function openStore(config: PmConfig, env: Env): Promise<MetadataStore> {
-  if (config.metadata === 'embedded') return EmbeddedStore.open(embeddedFolder(config), env);
+  if (config.metadata === 'embedded') return EmbeddedStore.open(embeddedDirectory(config), env);
   const { hosts, prefix } = parseEtcdUrl(config.metadata);
   return new EtcdStore({
     hosts,
     prefix,
     env,
     ...(config.etcdUsername === undefined ? {} : { username: config.etcdUsername }),
-    ...(config.etcdPassword === undefined ? {} : { password: passwordOf(config, config.etcdPassword) }),
+    ...(config.etcdPassword === undefined ? {} : { password: passwordProvider(config, config.etcdPassword) }),
   });
 }
 
 /** Returns a function that reads the password's file again, if it has one. An unreadable file keeps the last password. */
-function passwordOf({ etcdPasswordFile }: PmConfig, first: string): () => string {
-  let password = first;
+function passwordProvider({ etcdPasswordFile }: PmConfig, initial: string): () => string {
+  let password = initial;
   return () => {
     try {
       if (etcdPasswordFile !== undefined) password = readSecretFile(etcdPasswordFile);
@@ -32,7 +32,7 @@ function passwordOf({ etcdPasswordFile }: PmConfig, first: string): () => string
   };
 }
 
-export function embeddedFolder({ dataDir }: Pick<PmConfig, 'dataDir'>): string {
+export function embeddedDirectory({ dataDir }: Pick<PmConfig, 'dataDir'>): string {
   return join(dataDir, 'metadata');
 }
 

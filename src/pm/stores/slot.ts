@@ -12,14 +12,14 @@
  */
 
 import {
+  COMPARE_FAILED,
+  decodeRevision,
   decodeRow,
-  keyOfRow,
   type MetadataRows,
   type MetadataSlot,
-  RECORD_ROWS,
-  REFUSED,
+  RECORD_ROW_PREFIX,
   REVISION_ROW,
-  revisionOf,
+  rowNameToRecordKey,
 } from '../../cluster/metadata-slot.js';
 import { type Env, pause, type Timer } from '../../runtime/env.js';
 import { invariant } from '../../util/assert.js';
@@ -42,19 +42,19 @@ import { RevisionedMap, WatchList } from './in-memory.js';
 
 /** Polling interval for what raises no event: that another node leads, and that an attempt to be elected failed. */
 const POLL_MS = 250;
-const RESIGN_MS = 500;
+const RESIGN_TIMEOUT_MS = 500;
 
 export class SlotStore implements MetadataStore {
   /** The metadata of the replica here. It only moves forward: a new replica is ignored until it has caught up. */
   private readonly map = new RevisionedMap();
   private readonly watches: WatchList;
-  private tail: Promise<unknown> = Promise.resolve();
-  private active: SlotCampaign | undefined;
+  private txnQueue: Promise<unknown> = Promise.resolve();
+  private activeCampaign: SlotCampaign | undefined;
   private timer: Timer | undefined;
   private isClosed = false;
   private groupId: number | undefined;
   /** True after the slot was replaced by a new one, until watchers have been sent a snapshot of that. */
-  private isRenewed = false;
+  private needsSnapshot = false;
 
   constructor(
     private readonly slot: MetadataSlot,
@@ -64,14 +64,14 @@ export class SlotStore implements MetadataStore {
     this.watches = new WatchList(env);
     // Called when an entry was just applied or the leader has changed: nothing may be proposed in the middle of that.
     slot.onChange = () => {
-      this.followRows();
+      this.syncFromReplica();
       env.defer(() => this.refresh());
     };
-    this.followRows();
+    this.syncFromReplica();
     this.pollLater();
   }
 
-  get trouble(): string | undefined {
+  get unavailableReason(): string | undefined {
     return this.slot.leaderAddress === undefined ? "the placement manager's slot has no leader" : undefined;
   }
 
@@ -86,8 +86,8 @@ export class SlotStore implements MetadataStore {
   }
 
   txn(compares: readonly StoreCompare[], writes: readonly StoreWrite[]): Promise<TxnResult> {
-    const result = this.tail.then(() => this.run(compares, writes));
-    this.tail = result.catch(() => undefined);
+    const result = this.txnQueue.then(() => this.run(compares, writes));
+    this.txnQueue = result.catch(() => undefined);
     return result;
   }
 
@@ -96,80 +96,80 @@ export class SlotStore implements MetadataStore {
   }
 
   campaign(candidate: string, handlers: CampaignHandlers): Campaign {
-    const active = new SlotCampaign(this, this.slot, this.env, candidate, handlers);
-    this.active = active;
-    this.env.defer(() => active.refresh());
-    return active;
+    const activeCampaign = new SlotCampaign(this, this.slot, this.env, candidate, handlers);
+    this.activeCampaign = activeCampaign;
+    this.env.defer(() => activeCampaign.refresh());
+    return activeCampaign;
   }
 
   async close(): Promise<void> {
     this.isClosed = true;
     this.slot.onChange = undefined;
     this.timer?.cancel();
-    this.active?.stop();
+    this.activeCampaign?.stop();
     this.watches.clear();
   }
 
   private async run(compares: readonly StoreCompare[], writes: readonly StoreWrite[]): Promise<TxnResult> {
-    const only = compares.map(({ key, revision }) => ({ key, revision }));
+    const plainCompares = compares.map(({ key, revision }) => ({ key, revision }));
     // `atMs` is the least revision for this write. A new slot's revisions must exceed those of the slot it replaces, even if a clock was ahead.
     const atMs = Math.max(Math.floor(this.env.wallMs()), this.map.revision + 1);
-    const answer = await this.slot.propose({ atMs, compares: only, writes });
-    if (answer.kind === 'unknown') throw new StoreError("the manager's slot has not answered yet");
-    if (answer.kind === 'refused')
-      throw new StoreError(`the manager's slot refused: ${answer.why}`, answer.isLasting);
-    if (answer.revision === REFUSED) return { kind: 'conflict' };
+    const outcome = await this.slot.propose({ atMs, compares: plainCompares, writes });
+    if (outcome.kind === 'unknown') throw new StoreError("the manager's slot has not answered yet");
+    if (outcome.kind === 'refused')
+      throw new StoreError(`the manager's slot refused: ${outcome.reason}`, outcome.isPermanent);
+    if (outcome.revision === COMPARE_FAILED) return { kind: 'conflict' };
     this.refresh();
-    return { kind: 'committed', revision: answer.revision };
+    return { kind: 'committed', revision: outcome.revision };
   }
 
   private async catchUp(): Promise<void> {
     if (!(await this.slot.catchUp()))
-      throw new StoreError(this.trouble ?? "the manager's slot does not answer");
+      throw new StoreError(this.unavailableReason ?? "the manager's slot does not answer");
     this.refresh();
   }
 
   private refresh(): void {
     if (this.isClosed) return;
-    this.followRows();
-    this.active?.refresh();
+    this.syncFromReplica();
+    this.activeCampaign?.refresh();
   }
 
-  private followRows(): void {
+  private syncFromReplica(): void {
     const { groupId = this.groupId } = this.slot;
-    if (groupId !== this.groupId) this.begin(groupId);
+    if (groupId !== this.groupId) this.switchGroup(groupId);
     const rows = this.slot.rows();
-    const revision = revisionOf(rows?.get(REVISION_ROW));
-    if (rows !== undefined && revision > this.map.revision) this.follow(rows, revision);
+    const revision = decodeRevision(rows?.get(REVISION_ROW));
+    if (rows !== undefined && revision > this.map.revision) this.applyRows(rows, revision);
   }
 
   /** Switches to another group and forgets the records of the earlier one. The new rows are taken once their revision exceeds the old one. */
-  private begin(groupId: number | undefined): void {
-    this.isRenewed = this.groupId !== undefined;
+  private switchGroup(groupId: number | undefined): void {
+    this.needsSnapshot = this.groupId !== undefined;
     this.groupId = groupId;
     const { revision } = this.map;
-    const gone = this.map.list('').records.map(({ key }) => ({ kind: 'delete', key, revision }) as const);
-    this.map.apply(gone);
+    const deleted = this.map.list('').records.map(({ key }) => ({ kind: 'delete', key, revision }) as const);
+    this.map.apply(deleted);
     this.map.revision = revision;
   }
 
-  private follow(rows: MetadataRows, revision: number): void {
+  private applyRows(rows: MetadataRows, revision: number): void {
     const changes: StoreChange[] = [];
-    const gone = new Set(this.map.list('').records.map(({ key }) => key));
-    for (const name of rows.namesFrom(RECORD_ROWS)) {
+    const deleted = new Set(this.map.list('').records.map(({ key }) => key));
+    for (const name of rows.namesWithPrefix(RECORD_ROW_PREFIX)) {
       const row = rows.get(name)!;
-      const key = keyOfRow(name);
-      gone.delete(key);
-      invariant(revisionOf(row) <= revision, 'a record is newer than its slot', { key, revision });
-      if (revisionOf(row) !== this.map.get(key)?.revision)
+      const key = rowNameToRecordKey(name);
+      deleted.delete(key);
+      invariant(decodeRevision(row) <= revision, 'a record is newer than its slot', { key, revision });
+      if (decodeRevision(row) !== this.map.get(key)?.revision)
         changes.push({ kind: 'put', record: { key, ...decodeRow(row) } });
     }
-    for (const key of gone) changes.push({ kind: 'delete', key, revision });
+    for (const key of deleted) changes.push({ kind: 'delete', key, revision });
     this.map.apply(changes);
     this.map.revision = revision;
-    if (this.isRenewed) this.watches.restart((prefix) => this.map.list(prefix));
+    if (this.needsSnapshot) this.watches.restart((prefix) => this.map.list(prefix));
     else this.watches.publish(changes);
-    this.isRenewed = false;
+    this.needsSnapshot = false;
   }
 
   private pollLater(): void {
@@ -183,11 +183,11 @@ export class SlotStore implements MetadataStore {
 class SlotCampaign implements Campaign {
   /** The term for which this manager was elected, or tries to be; 0: none. */
   private term = 0;
-  private held: StoreCompare | undefined;
-  private isTrying = false;
-  private isOver = false;
+  private heldFence: StoreCompare | undefined;
+  private isCampaigning = false;
+  private isStopped = false;
   /** The leader's address that `onLeader` last got; null before its first call. */
-  private reported: string | undefined | null = null;
+  private reportedLeader: string | undefined | null = null;
 
   constructor(
     private readonly store: SlotStore,
@@ -198,53 +198,54 @@ class SlotCampaign implements Campaign {
   ) {}
 
   refresh(): void {
-    if (this.isOver) return;
-    const { ledTerm } = this.slot;
-    if (ledTerm !== this.term) {
-      this.term = ledTerm;
-      if (this.held !== undefined) {
-        this.held = undefined;
+    if (this.isStopped) return;
+    const { leaderTerm } = this.slot;
+    if (leaderTerm !== this.term) {
+      this.term = leaderTerm;
+      if (this.heldFence !== undefined) {
+        this.heldFence = undefined;
         this.handlers.onLost("this node leads the manager's slot no more");
       }
     }
-    if (ledTerm !== 0 && this.held === undefined && !this.isTrying) void this.attempt(ledTerm);
+    if (leaderTerm !== 0 && this.heldFence === undefined && !this.isCampaigning)
+      void this.attempt(leaderTerm);
     this.reportLeader();
   }
 
   stop(): void {
-    this.isOver = true;
+    this.isStopped = true;
   }
 
   async resign(): Promise<void> {
-    this.isOver = true;
-    const { held } = this;
-    this.held = undefined;
-    if (held === undefined) return;
+    this.isStopped = true;
+    const { heldFence } = this;
+    this.heldFence = undefined;
+    if (heldFence === undefined) return;
     // Frees the key early. Without a majority that fails, but then no other manager can be elected either.
-    const given = this.store.txn([held], [{ kind: 'delete', key: LEADER_KEY }]);
-    await Promise.race([given.catch(() => undefined), pause(this.env, RESIGN_MS)]);
+    const deletion = this.store.txn([heldFence], [{ kind: 'delete', key: LEADER_KEY }]);
+    await Promise.race([deletion.catch(() => undefined), pause(this.env, RESIGN_TIMEOUT_MS)]);
   }
 
   /** Writes this manager's address under the leader's key. After a failure the next `refresh` tries again. */
   private async attempt(term: number): Promise<void> {
-    this.isTrying = true;
+    this.isCampaigning = true;
     try {
       const result = await this.store.txn([], [{ kind: 'put', key: LEADER_KEY, value: this.candidate }]);
-      if (this.isOver || this.slot.ledTerm !== term || result.kind === 'conflict') return;
-      this.held = { key: LEADER_KEY, revision: result.revision };
+      if (this.isStopped || this.slot.leaderTerm !== term || result.kind === 'conflict') return;
+      this.heldFence = { key: LEADER_KEY, revision: result.revision };
       this.reportLeader();
-      this.handlers.onElected(this.held);
+      this.handlers.onElected(this.heldFence);
     } catch (error) {
       this.env.log.warn('not elected yet', { why: String(error) });
     } finally {
-      this.isTrying = false;
+      this.isCampaigning = false;
     }
   }
 
   private reportLeader(): void {
-    const leader = this.held === undefined ? this.slot.leaderAddress : this.candidate;
-    if (leader === this.reported) return;
-    this.reported = leader;
+    const leader = this.heldFence === undefined ? this.slot.leaderAddress : this.candidate;
+    if (leader === this.reportedLeader) return;
+    this.reportedLeader = leader;
     this.handlers.onLeader(leader);
   }
 }

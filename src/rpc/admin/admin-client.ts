@@ -6,7 +6,7 @@
 import { status as grpcStatus, type ServiceDefinition } from '@grpc/grpc-js';
 import type { Env } from '../../runtime/env.js';
 import { pushAll } from '../../util/lists.js';
-import { callFailure, GrpcClient } from '../grpc/grpc-client.js';
+import { GrpcClient, grpcErrorMessage } from '../grpc/grpc-client.js';
 import type { Security } from '../security/credentials.js';
 import {
   type AdminActivity,
@@ -78,41 +78,43 @@ export class PmClient {
 
   protected call<Response>(method: string, request: object): Promise<Response> {
     const { env, timeoutMs = 10_000 } = this.options;
-    return this.atFirstReachable((client) => client.unary(method, request, env.wallMs() + timeoutMs));
+    return this.callFirstReachable((client) => client.unary(method, request, env.wallMs() + timeoutMs));
   }
 
   /** Calls a method that streams its responses. There is no deadline. */
   protected async *stream<Response>(method: string, request: object): AsyncGenerator<Response> {
-    const { responses, first } = await this.atFirstReachable(async (client) => {
+    const { responses, first } = await this.callFirstReachable(async (client) => {
       const responses = client.stream<Response>(method, request)[Symbol.asyncIterator]();
       return { responses, first: await responses.next() };
     });
     try {
       for (let next = first; !next.done; next = await responses.next()) yield next.value;
     } catch (error) {
-      throw adminError(error);
+      throw toAdminError(error);
     } finally {
       await responses.return?.();
     }
   }
 
-  private async atFirstReachable<Result>(call: (client: GrpcClient) => Promise<Result>): Promise<Result> {
+  private async callFirstReachable<Result>(call: (client: GrpcClient) => Promise<Result>): Promise<Result> {
     const { addresses } = this.options;
-    let last: AdminError | undefined;
+    let lastError: AdminError | undefined;
     for (const [index, client] of this.clients.entries()) {
       try {
         return await call(client);
       } catch (error) {
-        if (!isConnectFailure(error)) throw adminError(error);
-        const tls = tlsTrouble(callFailure(error));
-        const tried = addresses.slice(0, index + 1).join(', ');
-        last = new AdminError(
+        if (!isConnectFailure(error)) throw toAdminError(error);
+        const tlsHint = tlsMismatchHint(grpcErrorMessage(error));
+        const triedAddresses = addresses.slice(0, index + 1).join(', ');
+        lastError = new AdminError(
           'UNAVAILABLE',
-          tls === undefined ? `no PM answers at ${tried}` : `the PM at ${addresses[index]} ${tls}`,
+          tlsHint === undefined
+            ? `no PM answers at ${triedAddresses}`
+            : `the PM at ${addresses[index]} ${tlsHint}`,
         );
       }
     }
-    throw last ?? new AdminError('INVALID_ARGUMENT', 'no PM address given');
+    throw lastError ?? new AdminError('INVALID_ARGUMENT', 'no PM address given');
   }
 }
 
@@ -126,8 +128,8 @@ export class AdminClient extends PmClient {
     const cluster = await this.call<AdminCluster>('GetCluster', { slotsMax: PAGE_SLOTS });
     const tables: AdminTable[] = [];
     for (const table of cluster.tables) {
-      const isWhole = table.slotList.length === table.slots;
-      tables.push(isWhole ? table : { ...table, slotList: await this.listSlots(table.name) });
+      const isComplete = table.slotList.length === table.slots;
+      tables.push(isComplete ? table : { ...table, slotList: await this.listSlots(table.name) });
     }
     return { ...cluster, tables };
   }
@@ -236,24 +238,26 @@ export class AdminClient extends PmClient {
 /** Whether the call was never sent: then nothing has happened. */
 function isConnectFailure(error: unknown): boolean {
   const isUnavailable = error instanceof Error && 'code' in error && error.code === grpcStatus.UNAVAILABLE;
-  return isUnavailable && CONNECT_FAILURE.test(callFailure(error));
+  return isUnavailable && CONNECT_FAILURE.test(grpcErrorMessage(error));
 }
 
 /** Advice for a connection failure that looks like a TLS mismatch; undefined for other failures. */
-function tlsTrouble(failure: string): string | undefined {
-  const files = '--tls-cert-file, --tls-key-file and --tls-ca-file';
-  if (/wrong version number/.test(failure)) return `speaks without TLS: leave out ${files}`;
+function tlsMismatchHint(failure: string): string | undefined {
+  const tlsFlags = '--tls-cert-file, --tls-key-file and --tls-ca-file';
+  if (/wrong version number/.test(failure)) return `speaks without TLS: leave out ${tlsFlags}`;
   if (/certificate|altnames/i.test(failure))
-    return `and this command don't trust each other: look at ${files}`;
+    return `and this command don't trust each other: look at ${tlsFlags}`;
   // The connection ended before anything was received.
   return /Failed to connect|ECONNRESET|socket hang up/.test(failure)
-    ? `may want TLS: name ${files}`
+    ? `may want TLS: name ${tlsFlags}`
     : undefined;
 }
 
-function adminError(error: unknown): AdminError {
+function toAdminError(error: unknown): AdminError {
   const code = error instanceof Error && 'code' in error && typeof error.code === 'number' ? error.code : 2;
-  const isOld = code === grpcStatus.UNIMPLEMENTED;
-  const message = isOld ? "PM is of an earlier version, which can't do this: upgrade it" : callFailure(error);
+  const isUnimplemented = code === grpcStatus.UNIMPLEMENTED;
+  const message = isUnimplemented
+    ? "PM is of an earlier version, which can't do this: upgrade it"
+    : grpcErrorMessage(error);
   return new AdminError(grpcStatus[code] ?? 'UNKNOWN', message);
 }

@@ -8,7 +8,7 @@
  */
 import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
 
-const CLOCK = 0x50;
+const CLOCK_TAG = 0x50;
 const KINDS = ['probe', 'reply', 'changed'] as const;
 
 export type ClockMessage =
@@ -17,7 +17,7 @@ export type ClockMessage =
   | { readonly kind: 'changed' };
 
 export function encodeClockMessage(message: ClockMessage): Buffer {
-  const out = new ByteWriter(18).u8(CLOCK).u8(KINDS.indexOf(message.kind));
+  const out = new ByteWriter(18).u8(CLOCK_TAG).u8(KINDS.indexOf(message.kind));
   if (message.kind !== 'changed') out.u64(Math.floor(message.sentMs));
   if (message.kind === 'reply') out.u64(Math.max(0, Math.floor(message.wallMs)));
   return out.finish();
@@ -25,7 +25,7 @@ export function encodeClockMessage(message: ClockMessage): Buffer {
 
 /** Returns undefined for the other messages of the control lane. */
 export function decodeClockMessage(bytes: Buffer): ClockMessage | undefined {
-  if (bytes[0] !== CLOCK) return undefined;
+  if (bytes[0] !== CLOCK_TAG) return undefined;
   const input = new ByteReader(bytes.subarray(1));
   const kind = KINDS[input.u8()];
   if (kind === undefined) throw new FormatError('a clock message of an unknown kind');

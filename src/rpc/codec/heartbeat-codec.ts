@@ -11,7 +11,7 @@
  */
 import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
 
-const HEARTBEAT = 0;
+const HEARTBEAT_TAG = 0;
 
 export interface SlotTime {
   readonly groupId: number;
@@ -26,22 +26,22 @@ export interface HeartbeatFrame {
 }
 
 const BUSY_UNIT_MS = 100;
-const HEAD_BYTES = 4;
+const HEADER_BYTES = 4;
 
 export function encodeHeartbeat({ space, stopping, busyMs, times }: HeartbeatFrame): Buffer {
   const out = new ByteWriter();
   const busy = Math.min(255, Math.ceil(busyMs / BUSY_UNIT_MS));
-  out.u8(HEARTBEAT).u8(space).u8(Number(stopping)).u8(busy);
+  out.u8(HEARTBEAT_TAG).u8(space).u8(Number(stopping)).u8(busy);
   for (const { groupId, timeMs } of times) out.varint(groupId).varint(timeMs);
   return out.finish();
 }
 
 /** Undefined when the message is no heartbeat. */
 export function decodeHeartbeat(message: Buffer): HeartbeatFrame | undefined {
-  if (message[0] !== HEARTBEAT) return undefined;
+  if (message[0] !== HEARTBEAT_TAG) return undefined;
   const space = message[1];
   if (space === undefined) throw new FormatError('a heartbeat without its disk space');
-  const input = new ByteReader(message.subarray(HEAD_BYTES));
+  const input = new ByteReader(message.subarray(HEADER_BYTES));
   const times: SlotTime[] = [];
   while (input.remaining > 0) times.push({ groupId: input.varint(), timeMs: input.varint() });
   return { space, stopping: message[2] === 1, busyMs: (message[3] ?? 0) * BUSY_UNIT_MS, times };

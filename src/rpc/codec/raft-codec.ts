@@ -9,12 +9,12 @@
  *   mark     = varint index, varint term, u8 autoLeave, then four member lists: varint count, varint each
  *
  * The run's encoding is handed in, so that disk and wire can't drift apart (and rpc knows nothing of storage). A leader sends
- * the same run to every follower: runs are kept encoded until `forgetRuns`, bounded by `RUN_CACHE_BYTES_MAX`.
+ * the same run to every follower: runs are kept encoded until `clearRunCache`, bounded by `RUN_CACHE_BYTES_MAX`.
  *
  * Malformed input throws FormatError and nothing else. What a message *means* (terms, indexes in order) is Raft's to check.
  */
 
-import type { Configuration, Entry, MemberId, Message, SnapshotMark } from '../../raft/message.js';
+import type { Configuration, Entry, MemberId, Message, SnapshotMetadata } from '../../raft/message.js';
 import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
 
 export interface GroupMessage {
@@ -32,7 +32,7 @@ export interface EntriesCodec {
 export interface RaftCodec {
   encodeFrames(frames: readonly GroupMessage[]): Buffer;
   /** Empties the cache of encoded runs. Called when all followers have been sent everything, so that no run outlives its use. */
-  forgetRuns(): void;
+  clearRunCache(): void;
   decodeFrames(bytes: Buffer): GroupMessage[];
 }
 
@@ -58,18 +58,18 @@ const KINDS = [
   'wake',
 ] as const satisfies readonly Message['kind'][];
 
-const CODE_OF: ReadonlyMap<Message['kind'], number> = new Map(KINDS.map((kind, code) => [kind, code]));
+const CODE_BY_KIND: ReadonlyMap<Message['kind'], number> = new Map(KINDS.map((kind, code) => [kind, code]));
 
-export function createCodec(entriesCodec: EntriesCodec): RaftCodec {
+export function createRaftCodec(entriesCodec: EntriesCodec): RaftCodec {
   const runs = new RunCache(entriesCodec);
   return {
     encodeFrames: (frames) => {
-      const writer = new ByteWriter(encodedBytesHint(frames));
+      const writer = new ByteWriter(estimateEncodedBytes(frames));
       writer.u8(CODEC_VERSION);
       for (const { groupId, message } of frames) writeMessage(writer, groupId, message, runs);
       return writer.finish();
     },
-    forgetRuns: () => runs.clear(),
+    clearRunCache: () => runs.clear(),
     decodeFrames: (bytes) => {
       const reader = new ByteReader(bytes);
       const version = reader.u8();
@@ -82,8 +82,8 @@ export function createCodec(entriesCodec: EntriesCodec): RaftCodec {
 }
 
 function writeMessage(writer: ByteWriter, groupId: number, message: Message, runs: RunCache): void {
-  const code = CODE_OF.get(message.kind)!;
-  writer.varint(groupId).u8(code * 2 + (flagOf(message) ? 1 : 0));
+  const code = CODE_BY_KIND.get(message.kind)!;
+  writer.varint(groupId).u8(code * 2 + (messageFlag(message) ? 1 : 0));
   writer.varint(message.from).varint(message.to).varint(message.term);
   switch (message.kind) {
     case 'preVote':
@@ -92,7 +92,7 @@ function writeMessage(writer: ByteWriter, groupId: number, message: Message, run
       return;
     case 'append':
       writer.varint(message.previousIndex).varint(message.previousTerm).varint(message.commit);
-      writer.bytes(runs.encoded(message.entries));
+      writer.bytes(runs.encode(message.entries));
       return;
     case 'appendReply':
       writer.varint(message.index).varint(message.hintIndex).varint(message.hintTerm);
@@ -106,7 +106,7 @@ function writeMessage(writer: ByteWriter, groupId: number, message: Message, run
       writeFloat(writer, message.sentAtMs);
       return;
     case 'snapshot':
-      writeMark(writer, message.mark);
+      writeSnapshotMetadata(writer, message.metadata);
       return;
     case 'readIndex':
       writer.varint(message.context);
@@ -118,7 +118,7 @@ function writeMessage(writer: ByteWriter, groupId: number, message: Message, run
   }
 }
 
-function flagOf(message: Message): boolean {
+function messageFlag(message: Message): boolean {
   switch (message.kind) {
     case 'preVote':
     case 'vote':
@@ -130,9 +130,9 @@ function flagOf(message: Message): boolean {
     case 'readIndexReply':
       return message.rejected;
     case 'heartbeat':
-      return message.sleep;
+      return message.quiesce;
     case 'heartbeatReply':
-      return message.asleep;
+      return message.quiesced;
     default:
       return false;
   }
@@ -170,7 +170,7 @@ function readBody(
     }
     case 'heartbeat': {
       const [commit, readRound] = [reader.varint(), reader.varint()];
-      return { kind, ...envelope, commit, readRound, sentAtMs: readFloat(reader), sleep: flag };
+      return { kind, ...envelope, commit, readRound, sentAtMs: readFloat(reader), quiesce: flag };
     }
     case 'heartbeatReply':
       return {
@@ -178,10 +178,10 @@ function readBody(
         ...envelope,
         readRound: reader.varint(),
         sentAtMs: readFloat(reader),
-        asleep: flag,
+        quiesced: flag,
       };
     case 'snapshot':
-      return { kind, ...envelope, mark: readMark(reader) };
+      return { kind, ...envelope, metadata: readSnapshotMetadata(reader) };
     case 'timeoutNow':
     case 'wake':
       return { kind, ...envelope };
@@ -197,7 +197,7 @@ function readAppend(reader: ByteReader, entriesCodec: EntriesCodec) {
   const previousTerm = reader.varint();
   const commit = reader.varint();
   const run = reader.bytes();
-  const entries = run.length === 0 ? [] : entriesCodec.decodeEntries(ownedRun(run));
+  const entries = run.length === 0 ? [] : entriesCodec.decodeEntries(detachRun(run));
   return { previousIndex, previousTerm, commit, entries };
 }
 
@@ -206,15 +206,15 @@ function readAppend(reader: ByteReader, entriesCodec: EntriesCodec) {
  * message brings the runs of many groups: a run that fills less than half of its allocation is copied (one memcpy per run, not one allocation per
  * entry). So an entry pins its own run and as much again, or a page of Node's pool (8 KiB).
  */
-function ownedRun(run: Buffer): Buffer {
+function detachRun(run: Buffer): Buffer {
   return run.length * 2 >= run.buffer.byteLength ? run : Buffer.from(run);
 }
 
-function writeMark(writer: ByteWriter, mark: SnapshotMark): void {
-  const { voters, votersOutgoing, learners, learnersNext, autoLeave } = mark.configuration;
+function writeSnapshotMetadata(writer: ByteWriter, metadata: SnapshotMetadata): void {
+  const { voters, votersOutgoing, learners, learnersNext, autoLeave } = metadata.configuration;
   writer
-    .varint(mark.index)
-    .varint(mark.term)
+    .varint(metadata.index)
+    .varint(metadata.term)
     .u8(autoLeave ? 1 : 0);
   for (const members of [voters, votersOutgoing, learners, learnersNext]) {
     writer.varint(members.length);
@@ -222,7 +222,7 @@ function writeMark(writer: ByteWriter, mark: SnapshotMark): void {
   }
 }
 
-function readMark(reader: ByteReader): SnapshotMark {
+function readSnapshotMetadata(reader: ByteReader): SnapshotMetadata {
   const index = reader.varint();
   const term = reader.varint();
   const configuration: Configuration = {
@@ -257,7 +257,7 @@ function readFloat(reader: ByteReader): number {
 }
 
 /** Estimate of the size, so that the writer need not grow. */
-function encodedBytesHint(frames: readonly GroupMessage[]): number {
+function estimateEncodedBytes(frames: readonly GroupMessage[]): number {
   let bytes = 1 + frames.length * 64;
   for (const { message } of frames) {
     if (message.kind !== 'append') continue;
@@ -266,7 +266,7 @@ function encodedBytesHint(frames: readonly GroupMessage[]): number {
   return bytes;
 }
 
-interface Run {
+interface CachedRun {
   readonly count: number;
   readonly last: Entry;
   readonly bytes: Uint8Array;
@@ -280,36 +280,36 @@ interface Run {
 class RunCache {
   private readonly entriesCodec: EntriesCodec;
   /** A new map is made when the cache is emptied: the tables of an old map are in the old generation, and only a full collection frees them. */
-  private runs = new Map<Entry, Run>();
-  private keptBytes = 0;
+  private runs = new Map<Entry, CachedRun>();
+  private cachedBytes = 0;
 
   constructor(entriesCodec: EntriesCodec) {
     this.entriesCodec = entriesCodec;
   }
 
-  encoded(entries: readonly Entry[]): Uint8Array {
+  encode(entries: readonly Entry[]): Uint8Array {
     const first = entries[0];
     if (first === undefined) return NO_BYTES;
     const last = entries[entries.length - 1]!;
-    const kept = this.runs.get(first);
-    if (kept !== undefined && kept.last === last && kept.count === entries.length) return kept.bytes;
+    const cached = this.runs.get(first);
+    if (cached !== undefined && cached.last === last && cached.count === entries.length) return cached.bytes;
     const bytes = this.entriesCodec.encodeEntries(entries);
-    this.keep(first, { count: entries.length, last, bytes });
+    this.store(first, { count: entries.length, last, bytes });
     return bytes;
   }
 
   clear(): void {
-    if (this.keptBytes === 0) return;
+    if (this.cachedBytes === 0) return;
     this.runs = new Map();
-    this.keptBytes = 0;
+    this.cachedBytes = 0;
   }
 
-  private keep(first: Entry, run: Run): void {
+  private store(first: Entry, run: CachedRun): void {
     if (run.bytes.length * 2 > RUN_CACHE_BYTES_MAX) return;
-    if (this.keptBytes + run.bytes.length > RUN_CACHE_BYTES_MAX) this.clear();
+    if (this.cachedBytes + run.bytes.length > RUN_CACHE_BYTES_MAX) this.clear();
     // A run of another length that is replaced here counts until the cache is emptied.
     this.runs.set(first, run);
-    this.keptBytes += run.bytes.length;
+    this.cachedBytes += run.bytes.length;
   }
 }
 

@@ -3,7 +3,7 @@
  *
  * A resolver whose first DNS server is dead needs five seconds for every lookup, longer than our connect deadlines. grpc-js resolves again for each
  * channel, and we open a new channel for each attempt, so no attempt would ever succeed. Here a lookup outlives the channel that started it, and a
- * name that was resolved once never waits long again. Callers with a deadline await `hostNames.resolve` before they start it.
+ * name that was resolved once never waits long again. Callers with a deadline await `dnsCache.resolve` before they start it.
  */
 import { lookup } from 'node:dns/promises';
 import { isIP } from 'node:net';
@@ -15,17 +15,19 @@ import { systemEnv } from '../../runtime/system-env.js';
 const REFRESH_WAIT_MS = 200;
 /** Addresses are used without a new lookup for this long, which covers all channels of one attempt. */
 const FRESH_MS = 500;
-const NAMES_MAX = 4096;
+const ENTRIES_MAX = 4096;
 
-interface Name {
+interface CacheEntry {
   addresses: readonly string[] | undefined;
   resolvedAtMs: number;
-  /** The one lookup in flight. `brief` settles with it, or after `REFRESH_WAIT_MS`. */
-  pending: { readonly full: Promise<readonly string[]>; readonly brief: Promise<unknown> } | undefined;
+  /** The one lookup in flight. `resultOrTimeout` settles with it, or after `REFRESH_WAIT_MS`. */
+  pending:
+    | { readonly full: Promise<readonly string[]>; readonly resultOrTimeout: Promise<unknown> }
+    | undefined;
 }
 
-export class HostNames {
-  private readonly names = new Map<string, Name>();
+export class DnsCache {
+  private readonly entries = new Map<string, CacheEntry>();
 
   constructor(
     private readonly env: Pick<Env, 'after' | 'monotonicMs'>,
@@ -34,26 +36,26 @@ export class HostNames {
 
   /** Rejects only if the lookup fails and the name has never been resolved. */
   async resolve(host: string): Promise<readonly string[]> {
-    const name = this.entry(host);
-    const isFresh = this.env.monotonicMs() - name.resolvedAtMs < FRESH_MS;
-    if (name.addresses !== undefined && isFresh) return name.addresses;
-    name.pending ??= this.refresh(host, name);
-    if (name.addresses === undefined) return name.pending.full;
-    await name.pending.brief;
-    return name.addresses;
+    const entry = this.getOrCreateEntry(host);
+    const isFresh = this.env.monotonicMs() - entry.resolvedAtMs < FRESH_MS;
+    if (entry.addresses !== undefined && isFresh) return entry.addresses;
+    entry.pending ??= this.refresh(host, entry);
+    if (entry.addresses === undefined) return entry.pending.full;
+    await entry.pending.resultOrTimeout;
+    return entry.addresses;
   }
 
-  private refresh(host: string, name: Name): NonNullable<Name['pending']> {
+  private refresh(host: string, entry: CacheEntry): NonNullable<CacheEntry['pending']> {
     const full = this.lookUp(host)
       .then((addresses) => {
-        name.addresses = addresses;
-        name.resolvedAtMs = this.env.monotonicMs();
+        entry.addresses = addresses;
+        entry.resolvedAtMs = this.env.monotonicMs();
         return addresses;
       })
       .finally(() => {
-        name.pending = undefined;
+        entry.pending = undefined;
       });
-    const brief = new Promise<void>((resolve) => {
+    const resultOrTimeout = new Promise<void>((resolve) => {
       const timer = this.env.after(REFRESH_WAIT_MS, resolve);
       const end = (): void => {
         timer.cancel();
@@ -61,27 +63,27 @@ export class HostNames {
       };
       full.then(end, end);
     });
-    return { full, brief };
+    return { full, resultOrTimeout };
   }
 
-  private entry(host: string): Name {
-    let name = this.names.get(host);
-    if (name === undefined) {
-      if (this.names.size >= NAMES_MAX) this.names.delete(this.names.keys().next().value!);
-      name = { addresses: undefined, resolvedAtMs: Number.NEGATIVE_INFINITY, pending: undefined };
-      this.names.set(host, name);
+  private getOrCreateEntry(host: string): CacheEntry {
+    let cached = this.entries.get(host);
+    if (cached === undefined) {
+      if (this.entries.size >= ENTRIES_MAX) this.entries.delete(this.entries.keys().next().value!);
+      cached = { addresses: undefined, resolvedAtMs: Number.NEGATIVE_INFINITY, pending: undefined };
+      this.entries.set(host, cached);
     }
-    return name;
+    return cached;
   }
 }
 
 /** The cache of this process, which all its channels share. */
-export const hostNames = new HostNames(systemEnv(silentLog), async (host) =>
+export const dnsCache = new DnsCache(systemEnv(silentLog), async (host) =>
   (await lookup(host, { all: true })).map(({ address }) => address),
 );
 
 /** The host of `host:port` if it is a name; undefined if it is an IP address. */
-export function hostNameIn(address: string): string | undefined {
+export function extractHostName(address: string): string | undefined {
   const parts = experimental.splitHostPort(address);
   return parts?.port === undefined || isIP(parts.host) !== 0 ? undefined : parts.host;
 }
@@ -90,7 +92,7 @@ const SCHEME = 'talus-host';
 
 /** The gRPC target for `host:port`. A name stays the channel's authority, so TLS still checks the certificate against it. */
 export function grpcTarget(address: string): string {
-  return hostNameIn(address) === undefined ? address : `${SCHEME}:${address}`;
+  return extractHostName(address) === undefined ? address : `${SCHEME}:${address}`;
 }
 
 class CachingResolver implements experimental.Resolver {
@@ -118,15 +120,15 @@ class CachingResolver implements experimental.Resolver {
       this.listener(result, {}, null, '');
       this.isResolving = false;
     };
-    hostNames.resolve(host).then(
+    dnsCache.resolve(host).then(
       (addresses) =>
         report(
           experimental.statusOrFromValue(
-            addresses.map((one) => ({ addresses: [{ host: one, port: port! }] })),
+            addresses.map((address) => ({ addresses: [{ host: address, port: port! }] })),
           ),
         ),
-      (why: Error) => {
-        const details = `cannot resolve ${host}: ${why.message}`;
+      (error: Error) => {
+        const details = `cannot resolve ${host}: ${error.message}`;
         report(
           experimental.statusOrFromError({ code: status.UNAVAILABLE, details, metadata: new Metadata() }),
         );

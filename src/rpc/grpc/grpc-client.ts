@@ -117,7 +117,7 @@ export class GrpcClient {
 }
 
 /** The message of a failed call's status, without gRPC's own prefix. */
-export function callFailure(error: unknown): string {
+export function grpcErrorMessage(error: unknown): string {
   if (
     error instanceof Error &&
     'details' in error &&
@@ -130,7 +130,7 @@ export function callFailure(error: unknown): string {
 }
 
 /** A field of a failed call's trailing metadata. */
-export function failureHeader(error: unknown, key: string): string | undefined {
+export function grpcErrorMetadata(error: unknown, key: string): string | undefined {
   if (!(error instanceof Error) || !('metadata' in error) || !(error.metadata instanceof Metadata))
     return undefined;
   const [value] = error.metadata.get(key);

@@ -20,7 +20,7 @@ export interface ListenOptions {
   readonly port: number;
   readonly security: Security;
   /** Names the port in error messages, e.g. `the peer port`. */
-  readonly what: string;
+  readonly portName: string;
   /** HTTP/2's window of a stream and of a connection; 64 KiB if absent. */
   readonly windowBytes?: number;
   /** The server for TLS callers without a certificate of the cluster's authority. Absent: they are refused. */
@@ -35,49 +35,51 @@ export interface GrpcListener {
 
 /** Rejects with an Error of one line that names host and port when it can't listen there. */
 export async function listenGrpc(server: Server, options: ListenOptions): Promise<GrpcListener> {
-  const { host, port, security, what, windowBytes } = options;
-  requireSafeListen(security, host, what);
+  const { host, port, security, portName, windowBytes } = options;
+  requireSafeListen(security, host, portName);
   if (windowBytes !== undefined) widenStreamWindows(server, windowBytes);
-  const take = security.tls === undefined ? plainEntry(server) : tlsEntry(server, options);
+  const handleConnection =
+    security.tls === undefined ? createPlaintextHandler(server) : createTlsHandler(server, options);
   if (windowBytes !== undefined) widenConnectionWindows(server, windowBytes);
   const sockets = new Set<Socket>();
   const tcp = createServer({ noDelay: true }, (socket) => {
     sockets.add(socket);
     socket.on('close', () => sockets.delete(socket));
-    take(socket);
+    handleConnection(socket);
   });
   const servers = options.uncertified === undefined ? [server] : [server, options.uncertified];
   try {
     return { port: await listen(tcp, host, port), close: () => close(servers, tcp, sockets) };
   } catch (error) {
     for (const each of servers) each.forceShutdown();
-    throw new Error(`${what}: cannot listen on ${hostPort(host, port)}: ${reasonOf(error)}`);
+    throw new Error(`${portName}: cannot listen on ${hostPort(host, port)}: ${describeListenError(error)}`);
   }
 }
 
-type Entry = (socket: Socket) => void;
+type ConnectionHandler = (socket: Socket) => void;
 
-function plainEntry(server: Server): Entry {
+function createPlaintextHandler(server: Server): ConnectionHandler {
   const injector = server.createConnectionInjector(ServerCredentials.createInsecure());
   return (socket) => injector.injectConnection(socket);
 }
 
-function tlsEntry(server: Server, { security, uncertified }: ListenOptions): Entry {
-  const members = plainEntry(server);
-  const others: Entry = uncertified === undefined ? (socket) => socket.destroy() : plainEntry(uncertified);
-  let shown = security.tls!;
+function createTlsHandler(server: Server, { security, uncertified }: ListenOptions): ConnectionHandler {
+  const handleCertified = createPlaintextHandler(server);
+  const handleUncertified: ConnectionHandler =
+    uncertified === undefined ? (socket) => socket.destroy() : createPlaintextHandler(uncertified);
+  let currentIdentity = security.tls!;
   const tls = createTlsServer({
-    ...shown,
+    ...currentIdentity,
     requestCert: true,
     // Without an `uncertified` server the handshake itself fails, and the caller gets the reason.
     rejectUnauthorized: uncertified === undefined,
     ALPNProtocols: ['h2'],
   });
-  tls.on('secureConnection', (socket) => (socket.authorized ? members : others)(socket));
+  tls.on('secureConnection', (socket) => (socket.authorized ? handleCertified : handleUncertified)(socket));
   return (socket) => {
-    if (security.tls !== shown) {
-      shown = security.tls!;
-      tls.setSecureContext(shown);
+    if (security.tls !== currentIdentity) {
+      currentIdentity = security.tls!;
+      tls.setSecureContext(currentIdentity);
     }
     tls.emit('connection', socket);
   };
@@ -102,7 +104,7 @@ function close(servers: readonly Server[], tcp: TcpServer, sockets: ReadonlySet<
   });
 }
 
-function reasonOf(error: unknown): string {
+function describeListenError(error: unknown): string {
   const { code, message } = error as NodeJS.ErrnoException;
   switch (code) {
     case 'EADDRINUSE':

@@ -7,26 +7,26 @@ import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-let found: string | undefined;
-let version: string | undefined;
+let cachedRoot: string | undefined;
+let cachedVersion: string | undefined;
 
 /** The absolute path of the folder that holds `proto/` and the package.json named "talus". */
 export function packageRoot(): string {
-  found ??= walkUp(dirname(fileURLToPath(import.meta.url)));
-  return found;
+  cachedRoot ??= findPackageRoot(dirname(fileURLToPath(import.meta.url)));
+  return cachedRoot;
 }
 
 /** The version that package.json states. */
 export function packageVersion(): string {
-  version ??= readManifest(join(packageRoot(), 'package.json')).version ?? '0.0.0';
-  return version;
+  cachedVersion ??= readManifest(join(packageRoot(), 'package.json')).version ?? '0.0.0';
+  return cachedVersion;
 }
 
-function walkUp(start: string): string {
-  for (let folder = start; ; folder = dirname(folder)) {
-    const manifest = join(folder, 'package.json');
-    if (existsSync(manifest) && readManifest(manifest).name === 'talus') return folder;
-    if (dirname(folder) === folder) throw new Error(`no package.json named "talus" above ${start}`);
+function findPackageRoot(start: string): string {
+  for (let directory = start; ; directory = dirname(directory)) {
+    const manifest = join(directory, 'package.json');
+    if (existsSync(manifest) && readManifest(manifest).name === 'talus') return directory;
+    if (dirname(directory) === directory) throw new Error(`no package.json named "talus" above ${start}`);
   }
 }
 

@@ -7,9 +7,9 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { Registry } from 'prom-client';
-import { acceptTls, type ShownCertificate } from './same-port-tls.js';
+import { acceptTls, type ServerCertificate } from './same-port-tls.js';
 
-export interface Verdict {
+export interface ProbeResult {
   readonly ok: boolean;
   /** What is wrong; may also give details when nothing is. */
   readonly reasons: readonly string[];
@@ -21,13 +21,13 @@ export interface OpsHttpOptions {
   readonly port: number;
   readonly metrics: Registry;
   /** False when the process should be restarted. */
-  health(): Verdict;
+  health(): ProbeResult;
   /** False when the process should get no traffic now. */
-  ready(): Verdict;
+  ready(): ProbeResult;
   /** The present certificate. Absent: plain HTTP only. */
-  readonly certificate?: (() => ShownCertificate) | undefined;
+  readonly certificate?: (() => ServerCertificate) | undefined;
   /** Serves other pages of this port; false when the request is for none of them. */
-  more?(request: IncomingMessage, response: ServerResponse): boolean;
+  handleExtra?(request: IncomingMessage, response: ServerResponse): boolean;
 }
 
 export interface OpsHttp {
@@ -40,7 +40,7 @@ const CONNECTIONS_MAX = 128;
 
 /** Rejects when the port cannot be listened on. */
 export async function startOpsHttp(options: OpsHttpOptions): Promise<OpsHttp> {
-  const server = createServer((request, response) => void answer(options, request, response));
+  const server = createServer((request, response) => void handleRequest(options, request, response));
   server.requestTimeout = REQUEST_TIMEOUT_MS;
   server.maxConnections = CONNECTIONS_MAX;
   const closeSockets = options.certificate && acceptTls(server, options.certificate);
@@ -66,21 +66,21 @@ function listen(server: Server, options: OpsHttpOptions): Promise<void> {
   });
 }
 
-async function answer(
+async function handleRequest(
   options: OpsHttpOptions,
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {
-  if (options.more?.(request, response)) return;
+  if (options.handleExtra?.(request, response)) return;
   if (request.method !== 'GET' && request.method !== 'HEAD')
     return send(response, 405, 'text/plain', 'GET only\n');
   switch ((request.url ?? '/').split('?')[0]) {
     case '/metrics':
       return sendMetrics(options.metrics, response);
     case '/healthz':
-      return sendVerdict(response, options.health());
+      return sendProbeResult(response, options.health());
     case '/readyz':
-      return sendVerdict(response, options.ready());
+      return sendProbeResult(response, options.ready());
     default:
       return send(response, 404, 'text/plain', '/metrics, /healthz, /readyz\n');
   }
@@ -94,9 +94,9 @@ async function sendMetrics(metrics: Registry, response: ServerResponse): Promise
   }
 }
 
-function sendVerdict(response: ServerResponse, verdict: Verdict): void {
-  const body = JSON.stringify({ status: verdict.ok ? 'ok' : 'unavailable', reasons: verdict.reasons });
-  send(response, verdict.ok ? 200 : 503, 'application/json', `${body}\n`);
+function sendProbeResult(response: ServerResponse, result: ProbeResult): void {
+  const body = JSON.stringify({ status: result.ok ? 'ok' : 'unavailable', reasons: result.reasons });
+  send(response, result.ok ? 200 : 503, 'application/json', `${body}\n`);
 }
 
 function send(response: ServerResponse, status: number, contentType: string, body: string): void {

@@ -8,26 +8,30 @@ import type { Socket } from 'node:net';
 import { createServer } from 'node:tls';
 
 /** In PEM. */
-export interface ShownCertificate {
+export interface ServerCertificate {
   readonly cert: Buffer;
   readonly key: Buffer;
 }
 
 const TLS_HANDSHAKE = 0x16;
 /** A connection that stays silent for so long, before or during its handshake, is closed: the server takes only so many. */
-const OPENING_MS = 10_000;
+const HANDSHAKE_TIMEOUT_MS = 10_000;
 
 /** `certificate` is asked for each connection, so a renewed one counts at once. Returns a function that closes all connections. */
-export function acceptTls(server: Server, certificate: () => ShownCertificate): () => void {
+export function acceptTls(server: Server, certificate: () => ServerCertificate): () => void {
   const [serve] = server.listeners('connection') as [(socket: Socket) => void];
-  let shown = certificate();
-  const tls = createServer({ cert: shown.cert, key: shown.key, handshakeTimeout: OPENING_MS });
+  let installed = certificate();
+  const tls = createServer({
+    cert: installed.cert,
+    key: installed.key,
+    handshakeTimeout: HANDSHAKE_TIMEOUT_MS,
+  });
   tls.on('secureConnection', (socket) => serve.call(server, socket));
   tls.on('tlsClientError', (_error, socket) => socket.destroy());
   const serveTls = (socket: Socket): void => {
-    const now = certificate();
-    if (now !== shown) tls.setSecureContext({ cert: now.cert, key: now.key });
-    shown = now;
+    const latest = certificate();
+    if (latest !== installed) tls.setSecureContext({ cert: latest.cert, key: latest.key });
+    installed = latest;
     tls.emit('connection', socket);
   };
   const sockets = new Set<Socket>();
@@ -35,10 +39,10 @@ export function acceptTls(server: Server, certificate: () => ShownCertificate): 
     const close = (): void => void socket.destroy();
     sockets.add(socket);
     socket.on('close', () => sockets.delete(socket)).on('error', close);
-    socket.setTimeout(OPENING_MS, close).once('end', close);
-    socket.once('data', (first: Buffer) => {
-      socket.setTimeout(0, close).off('end', close).pause().unshift(first);
-      if (first[0] === TLS_HANDSHAKE) return serveTls(socket);
+    socket.setTimeout(HANDSHAKE_TIMEOUT_MS, close).once('end', close);
+    socket.once('data', (firstChunk: Buffer) => {
+      socket.setTimeout(0, close).off('end', close).pause().unshift(firstChunk);
+      if (firstChunk[0] === TLS_HANDSHAKE) return serveTls(socket);
       serve.call(server, socket);
       socket.resume();
     });

@@ -14,18 +14,18 @@ const REASONS: Readonly<Record<string, string>> = {
 };
 
 /** Rejects with one line that names `what` and where. Port 0 is any free one. */
-export async function requireFreePort(what: string, host: string, port: number): Promise<void> {
+export async function requireFreePort(portName: string, host: string, port: number): Promise<void> {
   if (port === 0) return;
   try {
-    await tryPort(host, port);
+    await tryListen(host, port);
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     const reason = code !== undefined && REASONS[code] ? `${REASONS[code]} (${code})` : message;
-    throw new Error(`${what}: cannot listen on ${hostPort(host, port)}: ${reason}`);
+    throw new Error(`${portName}: cannot listen on ${hostPort(host, port)}: ${reason}`);
   }
 }
 
-function tryPort(host: string, port: number): Promise<void> {
+function tryListen(host: string, port: number): Promise<void> {
   return new Promise((resolve, reject) => {
     const server = createServer();
     server.once('error', reject);

@@ -7,9 +7,9 @@ export const PROBE_TIMEOUT_MS = 3000;
 export function probePort(host: string, port: number): Promise<string | undefined> {
   return new Promise((resolve) => {
     const socket = connect({ host: host.replace(/^\[(.*)\]$/, '$1'), port, timeout: PROBE_TIMEOUT_MS });
-    const end = (why: string | undefined): void => {
+    const end = (reason: string | undefined): void => {
       socket.destroy();
-      resolve(why);
+      resolve(reason);
     };
     socket.once('connect', () => end(undefined));
     socket.once('timeout', () => end(`no answer within ${PROBE_TIMEOUT_MS} ms`));

@@ -35,6 +35,6 @@ export function reachableHost(host: string): string {
 }
 
 /** Addresses of the nodes' managers. Empty while a PM process manages the cluster, even if nodes have `manager: true`. */
-export function carriedManagers(topology: Topology | undefined): readonly string[] {
+export function builtInPmAddresses(topology: Topology | undefined): readonly string[] {
   return topology?.tables.some(isManagerTable) ? managerAddresses(topology.nodes) : [];
 }

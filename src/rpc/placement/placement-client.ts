@@ -19,17 +19,17 @@ import type {
   Topology,
   UserChange,
 } from '../../cluster/topology.js';
-import { withChange } from '../../cluster/topology-change.js';
+import { applyTopologyChange } from '../../cluster/topology-change.js';
 import type { Env, Timer } from '../../runtime/env.js';
-import { small } from '../../util/bytes.js';
-import { hostNameIn, hostNames } from '../grpc/dns-cache.js';
-import { callFailure, failureHeader, GrpcClient } from '../grpc/grpc-client.js';
+import { toSmi } from '../../util/bytes.js';
+import { dnsCache, extractHostName } from '../grpc/dns-cache.js';
+import { GrpcClient, grpcErrorMessage, grpcErrorMetadata } from '../grpc/grpc-client.js';
 import type { Security } from '../security/credentials.js';
 import {
   type ChangeUserRequest,
   type ChangeUserResponse,
   encodeReport,
-  LEADER_ADDRESS,
+  LEADER_ADDRESS_HEADER,
   type OpenDatabaseRequest,
   placementService,
   type RegisterRequest,
@@ -37,7 +37,7 @@ import {
   type SessionRequest,
   type SessionResponse,
 } from './placement-wire.js';
-import { ReportedReplicas } from './report-delta.js';
+import { ReportDeltaEncoder } from './report-delta.js';
 import { decodeTopologyChange } from './topology-change-wire.js';
 import { decodeTopology, encodeUser, type NodeAddress } from './topology-wire.js';
 
@@ -45,9 +45,9 @@ export interface PlacementClientOptions {
   /** `host:port` of each PM. */
   readonly addresses: readonly string[];
   /** Further addresses that the node has learnt. */
-  readonly learnt?: () => readonly string[];
+  readonly discoveredAddresses?: () => readonly string[];
   /** Address of the leading PM, as far as the node knows: tried before the others, but not twice in a row. */
-  readonly leading?: () => string | undefined;
+  readonly leaderAddress?: () => string | undefined;
   /** The manager in this process, if it also listens on loopback. That keeps working when the machine loses its address. */
   readonly ownManager?: { readonly address: string; readonly loopback: string };
   readonly security: Security;
@@ -60,7 +60,7 @@ export interface PlacementClientOptions {
   /** The data folder's last start; it is on disk already. */
   readonly boot?: Boot;
   /** Called when PM knows a later start of this node: the folder is an older copy, and the node must stop. */
-  readonly outdated?: (why: string) => void;
+  readonly onOutdated?: (reason: string) => void;
   /** The node's activity since the last call, so it is called only when a report is really sent. Undefined: nothing to report. */
   readonly activity?: () => Activity | undefined;
   /** The warning for operators about a rollback of this node's disk; empty if nothing. */
@@ -71,16 +71,16 @@ type Session = ClientDuplexStream<SessionRequest, SessionResponse>;
 
 const CALL_TIMEOUT_MS = 5000;
 const FIRST_TOPOLOGY_TIMEOUT_MS = 10_000;
-const BACKOFF_FIRST_MS = 100;
+const BACKOFF_INITIAL_MS = 100;
 const BACKOFF_MAX_MS = 5000;
 /** The back-off bound of an unregistered node with several addresses: in a new cluster only one of them can register it, and clients wait for that. */
 const NEW_NODE_BACKOFF_MAX_MS = 400;
 /** How long the manager of a silent node is avoided: longer than an election. Not for ever, since only the node's peer port may be unreachable. */
-const AVOIDED_MS = 5000;
+const AVOID_DURATION_MS = 5000;
 
 export class GrpcPlacementClient implements PlacementClient {
   private readonly service: ServiceDefinition = placementService();
-  trouble = '';
+  sessionError = '';
   private handlers: PlacementHandlers | undefined;
   private identity: { readonly clusterId: string; readonly nodeId: number } | undefined;
   private channel: GrpcClient | undefined;
@@ -91,15 +91,15 @@ export class GrpcPlacementClient implements PlacementClient {
   /** Address of the PM that is asked now. */
   private address = '';
   /** Address that a PM has sent last. */
-  private movedTo: string | undefined;
-  private hint: string | undefined;
+  private announcedAddress: string | undefined;
+  private leaderHint: string | undefined;
   /** Managers whose nodes have gone silent, and until when they are not asked. */
   private readonly avoidedUntilMs = new Map<string, number>();
-  private backoffMs = BACKOFF_FIRST_MS;
+  private backoffMs = BACKOFF_INITIAL_MS;
   private timer: Timer | undefined;
-  private newestReport: NodeReport | undefined;
-  private reportOnItsWay = false;
-  private reported = new ReportedReplicas();
+  private pendingReport: NodeReport | undefined;
+  private isReportInFlight = false;
+  private reported = new ReportDeltaEncoder();
   /** The newest topology of this session. */
   private topology: Topology | undefined;
 
@@ -119,7 +119,7 @@ export class GrpcPlacementClient implements PlacementClient {
   }
 
   report(report: NodeReport): void {
-    this.newestReport = report;
+    this.pendingReport = report;
     this.sendReport();
   }
 
@@ -135,7 +135,7 @@ export class GrpcPlacementClient implements PlacementClient {
       ...(after && { after: encodeUser(after) }),
     };
     const { epoch, done } = await this.call<ChangeUserResponse>('ChangeUser', request);
-    return { epoch: small(epoch), isDone: done };
+    return { epoch: toSmi(epoch), isDone: done };
   }
 
   /**
@@ -145,11 +145,11 @@ export class GrpcPlacementClient implements PlacementClient {
   follow(address: string, epoch = 0): void {
     if (this.closed || (this.isUp && (address === this.sessionAddress || epoch <= this.topology!.epoch)))
       return;
-    if (this.movedTo !== address) this.options.env.log.info('PM says where it is', { address });
-    this.movedTo = address;
+    if (this.announcedAddress !== address) this.options.env.log.info('PM says where it is', { address });
+    this.announcedAddress = address;
     if (this.isUp) this.fail(this.address, new Error(`the PM at ${address} has newer metadata`));
     if (this.channel !== undefined) return;
-    this.hint = address;
+    this.leaderHint = address;
     this.retryLater(0);
   }
 
@@ -157,12 +157,12 @@ export class GrpcPlacementClient implements PlacementClient {
    * Ends the session with a manager whose node has gone silent, and avoids it for a while. A machine without power closes no connection: the session
    * would linger for many seconds, while the next leading manager waits for this node's report.
    */
-  carrierChanged(address: string, isGone: boolean): void {
-    if (!isGone) return void this.avoidedUntilMs.delete(address);
+  onPmNodeLivenessChanged(address: string, isDown: boolean): void {
+    if (!isDown) return void this.avoidedUntilMs.delete(address);
     const nowMs = this.options.env.monotonicMs();
     for (const [other, untilMs] of this.avoidedUntilMs)
       if (untilMs <= nowMs) this.avoidedUntilMs.delete(other);
-    this.avoidedUntilMs.set(address, nowMs + AVOIDED_MS);
+    this.avoidedUntilMs.set(address, nowMs + AVOID_DURATION_MS);
     if (this.channel !== undefined && this.address === address)
       this.fail(address, new Error('its node is silent'));
   }
@@ -173,7 +173,7 @@ export class GrpcPlacementClient implements PlacementClient {
     try {
       return await channel.unary<Response>(method, request, options.env.wallMs() + CALL_TIMEOUT_MS);
     } catch (error) {
-      throw new Error(callFailure(error));
+      throw new Error(grpcErrorMessage(error));
     }
   }
 
@@ -181,7 +181,7 @@ export class GrpcPlacementClient implements PlacementClient {
     this.closed = true;
     this.timer?.cancel();
     this.session?.end();
-    this.drop();
+    this.closeSession();
   }
 
   private async attempt(): Promise<void> {
@@ -191,8 +191,8 @@ export class GrpcPlacementClient implements PlacementClient {
     this.channel = channel;
     try {
       // A slow resolver must not use up the deadline of the call.
-      const name = hostNameIn(address);
-      if (name !== undefined) await hostNames.resolve(name);
+      const name = extractHostName(address);
+      if (name !== undefined) await dnsCache.resolve(name);
       if (this.channel !== channel) return;
       await this.register(channel);
       if (!this.closed && this.channel === channel) this.openSession(channel, address);
@@ -203,18 +203,21 @@ export class GrpcPlacementClient implements PlacementClient {
 
   /** The next address to try: the leader that was named, once; else the next of the list. */
   private pickAddress(): string {
-    const { hint } = this;
-    this.hint = undefined;
-    const { movedTo, options } = this;
-    const isAsked = (address: string): boolean =>
+    const { leaderHint } = this;
+    this.leaderHint = undefined;
+    const { announcedAddress, options } = this;
+    const isEligible = (address: string): boolean =>
       (this.avoidedUntilMs.get(address) ?? 0) <= options.env.monotonicMs();
-    if (hint !== undefined && isAsked(hint)) return hint;
-    const leading = options.leading?.();
-    if (leading !== undefined && leading !== this.address && isAsked(leading)) return leading;
-    const moved = movedTo === undefined ? [] : [movedTo];
+    if (leaderHint !== undefined && isEligible(leaderHint)) return leaderHint;
+    const leaderAddress = options.leaderAddress?.();
+    if (leaderAddress !== undefined && leaderAddress !== this.address && isEligible(leaderAddress))
+      return leaderAddress;
+    const announced = announcedAddress === undefined ? [] : [announcedAddress];
     const own = options.ownManager === undefined ? [] : [options.ownManager.loopback];
-    const all = [...new Set([...(options.learnt?.() ?? []), ...options.addresses, ...moved, ...own])];
-    const addresses = all.some(isAsked) ? all.filter(isAsked) : all;
+    const all = [
+      ...new Set([...(options.discoveredAddresses?.() ?? []), ...options.addresses, ...announced, ...own]),
+    ];
+    const addresses = all.some(isEligible) ? all.filter(isEligible) : all;
     return addresses[this.nextAddress++ % addresses.length]!;
   }
 
@@ -230,9 +233,9 @@ export class GrpcPlacementClient implements PlacementClient {
       ...(this.identity === undefined && { pmAddresses: this.options.addresses }),
     };
     const deadlineMs = env.wallMs() + CALL_TIMEOUT_MS;
-    const given = await channel.unary<RegisterResponse>('Register', request, deadlineMs);
+    const response = await channel.unary<RegisterResponse>('Register', request, deadlineMs);
     if (this.closed) return;
-    const identity = { clusterId: given.clusterId, nodeId: small(given.nodeId) };
+    const identity = { clusterId: response.clusterId, nodeId: toSmi(response.nodeId) };
     if (this.identity === undefined) await this.handlers!.onRegistered(identity);
     this.identity = identity;
   }
@@ -240,13 +243,13 @@ export class GrpcPlacementClient implements PlacementClient {
   private openSession(channel: GrpcClient, address: string): void {
     const session = channel.duplex<SessionRequest, SessionResponse>('Session');
     this.session = session;
-    this.reportOnItsWay = false;
-    this.reported = new ReportedReplicas();
+    this.isReportInFlight = false;
+    this.reported = new ReportDeltaEncoder();
     this.topology = undefined;
     const isCurrent = (): boolean => this.session === session;
     session.on('data', (message: SessionResponse) => {
       if (!isCurrent()) return;
-      if (this.isOfOurs(message)) this.take(message);
+      if (this.matchesSessionEpoch(message)) this.handleMessage(message);
       else this.fail(address, new Error('PM sent a change of a topology that was not sent before'));
     });
     session.on('error', (error) => {
@@ -262,12 +265,12 @@ export class GrpcPlacementClient implements PlacementClient {
     });
   }
 
-  private take(message: SessionResponse): void {
-    const topology = this.topologyOf(message);
+  private handleMessage(message: SessionResponse): void {
+    const topology = this.computeTopology(message);
     if (topology) {
       this.topology = topology;
       this.handlers!.onTopology(topology);
-      this.goUp();
+      this.markSessionUp();
     }
     if (message.notice) this.handlers!.onNotice?.(message.notice.text);
     if (message.transfers) this.handlers!.onTransfers(message.transfers.orders);
@@ -277,61 +280,61 @@ export class GrpcPlacementClient implements PlacementClient {
    * Whether the message's change, if any, applies to this session's topology. Only a faulty PM sends one that doesn't; a new session then fetches the
    * whole.
    */
-  private isOfOurs({ change }: SessionResponse): boolean {
+  private matchesSessionEpoch({ change }: SessionResponse): boolean {
     return !change || change.fromEpoch === this.topology?.epoch;
   }
 
-  private topologyOf({ topology, change }: SessionResponse): Topology | undefined {
+  private computeTopology({ topology, change }: SessionResponse): Topology | undefined {
     if (topology) return decodeTopology(topology);
-    return change && this.topology && withChange(this.topology, decodeTopologyChange(change));
+    return change && this.topology && applyTopologyChange(this.topology, decodeTopologyChange(change));
   }
 
-  private goUp(): void {
+  private markSessionUp(): void {
     if (this.isUp || this.closed) return;
     this.isUp = true;
-    this.backoffMs = BACKOFF_FIRST_MS;
-    this.trouble = '';
+    this.backoffMs = BACKOFF_INITIAL_MS;
+    this.sessionError = '';
     this.timer?.cancel();
     this.handlers!.onUp();
     this.sendReport();
   }
 
   private sendReport(): void {
-    const { session, newestReport } = this;
-    if (!this.isUp || !session || !newestReport || this.reportOnItsWay) return;
-    this.newestReport = undefined;
-    this.reportOnItsWay = true;
+    const { session, pendingReport } = this;
+    if (!this.isUp || !session || !pendingReport || this.isReportInFlight) return;
+    this.pendingReport = undefined;
+    this.isReportInFlight = true;
     const activity = this.options.activity?.();
     const { certificateEndsMs } = this.options.security;
-    const report = encodeReport(this.reported.newsOf(newestReport), activity, certificateEndsMs);
+    const report = encodeReport(this.reported.computeDelta(pendingReport), activity, certificateEndsMs);
     const rollbackWarning = this.options.rollbackWarning?.() ?? '';
     session.write({ report: { ...report, rollbackWarning } }, () => {
       if (this.session !== session) return;
-      this.reportOnItsWay = false;
+      this.isReportInFlight = false;
       this.sendReport();
     });
   }
 
   private fail(address: string, error: unknown): void {
-    const why = `${address}: ${callFailure(error)}`;
+    const reason = `${address}: ${grpcErrorMessage(error)}`;
     const wasUp = this.isUp;
     // After a move the old PM may name its own address, if the new PM is to use the same one. Ignore that hint, and back off.
-    const named = failureHeader(error, LEADER_ADDRESS);
-    this.hint = named === address ? undefined : named;
-    this.drop();
+    const hintedAddress = grpcErrorMetadata(error, LEADER_ADDRESS_HEADER);
+    this.leaderHint = hintedAddress === address ? undefined : hintedAddress;
+    this.closeSession();
     if (this.closed) return;
-    if (isDataLoss(error)) this.options.outdated?.(why);
-    if (wasUp) this.handlers!.onDown(why);
+    if (isDataLoss(error)) this.options.onOutdated?.(reason);
+    if (wasUp) this.handlers!.onDown(reason);
     // The same reason is logged once.
-    if (why !== this.trouble) this.options.env.log.warn('no session with PM', { why });
-    this.trouble = why;
-    this.retryLater(this.hint === undefined ? 1 : 0);
+    if (reason !== this.sessionError) this.options.env.log.warn('no session with PM', { why: reason });
+    this.sessionError = reason;
+    this.retryLater(this.leaderHint === undefined ? 1 : 0);
   }
 
   /** A named leader is tried soon, but never in a tight loop: two PMs may each name the other. */
   private retryLater(backOff: 0 | 1): void {
     const { env, addresses } = this.options;
-    const delayMs = backOff === 0 ? BACKOFF_FIRST_MS : this.backoffMs * (0.5 + env.random.float() / 2);
+    const delayMs = backOff === 0 ? BACKOFF_INITIAL_MS : this.backoffMs * (0.5 + env.random.float() / 2);
     const isSearching = this.identity === undefined && addresses.length > 1;
     const maxMs = isSearching ? NEW_NODE_BACKOFF_MAX_MS : BACKOFF_MAX_MS;
     if (backOff === 1) this.backoffMs = Math.min(this.backoffMs * 2, maxMs);
@@ -339,7 +342,7 @@ export class GrpcPlacementClient implements PlacementClient {
     this.timer = env.after(delayMs, () => void this.attempt());
   }
 
-  private drop(): void {
+  private closeSession(): void {
     const { session, channel } = this;
     this.session = undefined;
     this.channel = undefined;

@@ -6,20 +6,20 @@ import type { ServiceDefinition } from '@grpc/grpc-js';
 import type { Activity } from '../../cluster/activity.js';
 import type {
   Boot,
-  DamagedMember,
+  CorruptMember,
   ReplicaReport,
   ReportedConfiguration,
   TransferOrder,
 } from '../../cluster/topology.js';
-import { packed, unpacked } from '../../util/bytes.js';
+import { fromLatin1, toLatin1 } from '../../util/bytes.js';
 import { packageVersion } from '../grpc/package-root.js';
 import { loadProto, type PackageDefinition, serviceDefinition } from '../grpc/proto.js';
-import type { ReportNews } from './report-delta.js';
+import type { ReportDelta } from './report-delta.js';
 import type { WireTopologyChange } from './topology-change-wire.js';
-import { type NodeAddress, plainMember, type WireTopology, type WireUser } from './topology-wire.js';
+import { decodeMember, type NodeAddress, type WireTopology, type WireUser } from './topology-wire.js';
 
 /** Field in the trailing metadata of a refused session: the leading PM's address. */
-export const LEADER_ADDRESS = 'leader-address';
+export const LEADER_ADDRESS_HEADER = 'leader-address';
 
 export interface RegisterRequest {
   readonly registrationKey: string;
@@ -82,9 +82,9 @@ export interface SessionResponse {
 
 export type WireRole = `REPLICA_ROLE_${'UNSPECIFIED' | Uppercase<ReplicaReport['role']>}`;
 
-export interface WireReport extends Omit<ReportNews, 'replicas'> {
+export interface WireReport extends Omit<ReportDelta, 'replicas'> {
   readonly replicas: readonly WireReplica[];
-  readonly damaged: readonly DamagedMember[];
+  readonly damaged: readonly CorruptMember[];
   /** Missing when the node has reported it a moment ago, or is of an earlier version. */
   readonly activity?: Activity | null;
   readonly rollbackWarning?: string;
@@ -105,7 +105,7 @@ export function placementService(): ServiceDefinition {
 }
 
 export function encodeReport(
-  report: ReportNews,
+  report: ReportDelta,
   activity?: Activity,
   certificateEndsMs?: number,
 ): WireReport {
@@ -120,12 +120,12 @@ export function encodeReport(
       role: encodeRole(replica.role),
       // On the wire 0 means "not measured", so an empty slot reports 1 byte: otherwise PM would wait for its size for ever.
       ...(bytes !== undefined && { bytes: Math.max(1, bytes) }),
-      ...(cutAt !== undefined && { cutAt: unpacked(cutAt) }),
+      ...(cutAt !== undefined && { cutAt: fromLatin1(cutAt) }),
     })),
   };
 }
 
-export function decodeReport(report: WireReport): ReportNews {
+export function decodeReport(report: WireReport): ReportDelta {
   return {
     nodeId: report.nodeId,
     epoch: report.epoch,
@@ -135,29 +135,29 @@ export function decodeReport(report: WireReport): ReportNews {
     ...(report.health && { health: report.health }),
     ...(report.version && { version: report.version }),
     ...(report.certificateEndsMs && { certificateEndsMs: report.certificateEndsMs }),
-    ...(report.damaged.length > 0 && { damaged: report.damaged.map(plainDamaged) }),
+    ...(report.damaged.length > 0 && { damaged: report.damaged.map(decodeCorruptMember) }),
     ...(report.mismatches?.length && { mismatches: report.mismatches }),
   };
 }
 
-function plainDamaged({ groupId, incarnation, why }: DamagedMember): DamagedMember {
-  return { groupId, incarnation, why };
+function decodeCorruptMember({ groupId, incarnation, why: reason }: CorruptMember): CorruptMember {
+  return { groupId, incarnation, why: reason };
 }
 
 function decodeReplica(wire: WireReplica): ReplicaReport {
   const { configuration, bytes, keysOf, cutAt, lastTerm, ...rest } = wire;
   const role = decodeRole(rest.role);
-  const measured = {
+  const optionalFields = {
     ...(bytes && { bytes }),
     ...(keysOf && { keysOf }),
-    ...(cutAt && cutAt.length > 0 && { cutAt: packed(cutAt) }),
+    ...(cutAt && cutAt.length > 0 && { cutAt: toLatin1(cutAt) }),
     ...(lastTerm && { lastTerm }),
   };
-  const replica = { ...rest, ...measured };
+  const replica = { ...rest, ...optionalFields };
   if (!configuration) return { ...replica, role };
   const { voters, learners, joint, votersOutgoing = [] } = configuration;
-  const members = { voters: voters.map(plainMember), learners: learners.map(plainMember), joint };
-  const outgoing = votersOutgoing.map(plainMember);
+  const members = { voters: voters.map(decodeMember), learners: learners.map(decodeMember), joint };
+  const outgoing = votersOutgoing.map(decodeMember);
   return {
     ...replica,
     role,

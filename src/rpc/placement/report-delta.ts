@@ -12,44 +12,44 @@ import type {
 } from '../../cluster/topology.js';
 
 /** `replicas` are those that are new or have changed. */
-export interface ReportNews extends NodeReport {
+export interface ReportDelta extends NodeReport {
   readonly goneGroupIds: readonly number[];
 }
 
 /** The node's side: the replicas that it has reported. */
-export class ReportedReplicas {
+export class ReportDeltaEncoder {
   private reported = new Map<number, ReplicaReport>();
-  private last: readonly ReplicaReport[] | undefined;
+  private lastReplicas: readonly ReplicaReport[] | undefined;
 
-  newsOf(report: NodeReport): ReportNews {
-    if (report.replicas === this.last) return { ...report, replicas: [], goneGroupIds: [] };
-    this.last = report.replicas;
-    const now = new Map(report.replicas.map((replica) => [replica.groupId, replica]));
+  computeDelta(report: NodeReport): ReportDelta {
+    if (report.replicas === this.lastReplicas) return { ...report, replicas: [], goneGroupIds: [] };
+    this.lastReplicas = report.replicas;
+    const current = new Map(report.replicas.map((replica) => [replica.groupId, replica]));
     const replicas = report.replicas.filter(
-      (replica) => !isSame(replica, this.reported.get(replica.groupId)),
+      (replica) => !isSameReplicaReport(replica, this.reported.get(replica.groupId)),
     );
-    const goneGroupIds = [...this.reported.keys()].filter((groupId) => !now.has(groupId));
-    this.reported = now;
+    const goneGroupIds = [...this.reported.keys()].filter((groupId) => !current.has(groupId));
+    this.reported = current;
     return { ...report, replicas, goneGroupIds };
   }
 }
 
 /** PM's side: the replicas that were reported to it. */
-export class KnownReplicas {
-  private readonly heard = new Map<number, ReplicaReport>();
+export class ReportDeltaDecoder {
+  private readonly replicasByGroup = new Map<number, ReplicaReport>();
   private replicas: readonly ReplicaReport[] = [];
 
   /** Rebuilds the full report. If no replica has changed, `replicas` is the same array object as last time. */
-  wholeOf({ goneGroupIds, ...news }: ReportNews): NodeReport {
-    if (goneGroupIds.length + news.replicas.length === 0) return { ...news, replicas: this.replicas };
-    for (const groupId of goneGroupIds) this.heard.delete(groupId);
-    for (const replica of news.replicas) this.heard.set(replica.groupId, replica);
-    this.replicas = [...this.heard.values()];
-    return { ...news, replicas: this.replicas };
+  applyDelta({ goneGroupIds, ...delta }: ReportDelta): NodeReport {
+    if (goneGroupIds.length + delta.replicas.length === 0) return { ...delta, replicas: this.replicas };
+    for (const groupId of goneGroupIds) this.replicasByGroup.delete(groupId);
+    for (const replica of delta.replicas) this.replicasByGroup.set(replica.groupId, replica);
+    this.replicas = [...this.replicasByGroup.values()];
+    return { ...delta, replicas: this.replicas };
   }
 }
 
-function isSame(a: ReplicaReport, b: ReplicaReport | undefined): boolean {
+function isSameReplicaReport(a: ReplicaReport, b: ReplicaReport | undefined): boolean {
   if (a === b) return true;
   return (
     b !== undefined &&
@@ -75,13 +75,13 @@ function isSameConfiguration(
   if (a === undefined || b === undefined) return a === b;
   return (
     a.joint === b.joint &&
-    areSame(a.voters, b.voters) &&
-    areSame(a.learners, b.learners) &&
-    areSame(a.votersOutgoing ?? [], b.votersOutgoing ?? [])
+    areSameMembers(a.voters, b.voters) &&
+    areSameMembers(a.learners, b.learners) &&
+    areSameMembers(a.votersOutgoing ?? [], b.votersOutgoing ?? [])
   );
 }
 
-function areSame(a: readonly GroupMember[], b: readonly GroupMember[]): boolean {
+function areSameMembers(a: readonly GroupMember[], b: readonly GroupMember[]): boolean {
   return (
     a.length === b.length &&
     a.every(({ nodeId, incarnation }, i) => nodeId === b[i]!.nodeId && incarnation === b[i]!.incarnation)

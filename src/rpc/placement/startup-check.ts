@@ -4,7 +4,7 @@
  */
 import { status } from '@grpc/grpc-js';
 import type { Env } from '../../runtime/env.js';
-import { callFailure, GrpcClient } from '../grpc/grpc-client.js';
+import { GrpcClient, grpcErrorMessage } from '../grpc/grpc-client.js';
 import type { Security } from '../security/credentials.js';
 import {
   type GetMembershipResponse,
@@ -14,32 +14,32 @@ import {
 } from './placement-wire.js';
 
 /** All addresses are asked at once; a start waits no longer than this for the first that answers. */
-const ASK_TIMEOUT_MS = 1500;
+const CALL_TIMEOUT_MS = 1500;
 
 /** A PM's reason to refuse the folder; undefined when none refuses, or none answers. */
-export async function placementRefusal(
+export async function checkRegistration(
   options: { readonly addresses: readonly string[]; readonly security: Security; readonly env: Env },
   request: RegisterRequest,
 ): Promise<string | undefined> {
   const { addresses, security, env } = options;
   const service = placementService();
-  const ask = async (address: string): Promise<string | undefined> => {
+  const registerAt = async (address: string): Promise<string | undefined> => {
     const client = new GrpcClient(service, address, security);
     try {
-      await client.unary<RegisterResponse>('Register', request, env.wallMs() + ASK_TIMEOUT_MS);
+      await client.unary<RegisterResponse>('Register', request, env.wallMs() + CALL_TIMEOUT_MS);
       return undefined;
     } catch (error) {
-      if (isRefusal(error)) return callFailure(error);
+      if (isRegistrationRejected(error)) return grpcErrorMessage(error);
       throw error;
     } finally {
       client.close();
     }
   };
-  return Promise.any(addresses.map(ask)).catch(() => undefined);
+  return Promise.any(addresses.map(registerAt)).catch(() => undefined);
 }
 
 /** Whether PM refuses the folder: it is another cluster's, unknown under this key, or an older copy. */
-export function isRefusal(error: unknown): boolean {
+export function isRegistrationRejected(error: unknown): boolean {
   const code = error instanceof Error && 'code' in error ? error.code : undefined;
   return code === status.FAILED_PRECONDITION || code === status.DATA_LOSS;
 }
@@ -49,14 +49,14 @@ export type Membership =
   | { readonly state: 'member' | 'new' }
   | { readonly state: 'unknown'; readonly address: string; readonly why: string };
 
-export async function membershipAt(address: string, security: Security, env: Env): Promise<Membership> {
+export async function fetchMembership(address: string, security: Security, env: Env): Promise<Membership> {
   const client = new GrpcClient(placementService(), address, security);
   try {
-    const deadlineMs = env.wallMs() + ASK_TIMEOUT_MS;
+    const deadlineMs = env.wallMs() + CALL_TIMEOUT_MS;
     const { clusterId } = await client.unary<GetMembershipResponse>('GetMembership', {}, deadlineMs);
     return { state: clusterId === '' ? 'new' : 'member' };
   } catch (error) {
-    return { state: 'unknown', address, why: callFailure(error) };
+    return { state: 'unknown', address, why: grpcErrorMessage(error) };
   } finally {
     client.close();
   }

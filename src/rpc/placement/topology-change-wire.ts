@@ -2,7 +2,7 @@
 
 import type { TableChange } from '../../cluster/table-change.js';
 import type { TopologyChange } from '../../cluster/topology-change.js';
-import { small } from '../../util/bytes.js';
+import { toSmi } from '../../util/bytes.js';
 import {
   decodeGroup,
   decodeNode,
@@ -58,7 +58,7 @@ export function encodeTopologyChange(change: TopologyChange): WireTopologyChange
     tables: change.tables.map(encodeTable),
     tableChanges: (change.tableChanges ?? []).map(encodeTableChange),
     goneTableIds: change.goneTableIds,
-    groups: change.groups.map(({ group, ...place }) => ({ ...place, group: encodeGroup(group) })),
+    groups: change.groups.map(({ group, ...slotRef }) => ({ ...slotRef, group: encodeGroup(group) })),
     droppedTables: droppedTableIds ? { ids: droppedTableIds } : null,
     removedNodes: removedNodeIds ? { ids: removedNodeIds } : null,
     userList: users ? { users: users.map(encodeUser) } : null,
@@ -68,20 +68,20 @@ export function encodeTopologyChange(change: TopologyChange): WireTopologyChange
 export function decodeTopologyChange(wire: WireTopologyChange): TopologyChange {
   const { droppedTables, removedNodes, userList } = wire;
   return {
-    fromEpoch: small(wire.fromEpoch),
-    epoch: small(wire.epoch),
+    fromEpoch: toSmi(wire.fromEpoch),
+    epoch: toSmi(wire.epoch),
     ...(wire.featureLevel > 0 && { featureLevel: wire.featureLevel }),
     nodes: wire.nodes.map(decodeNode),
-    goneNodeIds: wire.goneNodeIds.map(small),
+    goneNodeIds: wire.goneNodeIds.map(toSmi),
     tables: wire.tables.map(decodeTable),
     ...(wire.tableChanges.length > 0 && { tableChanges: wire.tableChanges.map(decodeTableChange) }),
-    goneTableIds: wire.goneTableIds.map(small),
+    goneTableIds: wire.goneTableIds.map(toSmi),
     groups: wire.groups.map(({ tableId, slot, group }) => ({
-      ...{ tableId: small(tableId), slot },
+      ...{ tableId: toSmi(tableId), slot },
       group: decodeGroup(group!),
     })),
-    ...(droppedTables && { droppedTableIds: droppedTables.ids.map(small) }),
-    ...(removedNodes && { removedNodeIds: removedNodes.ids.map(small) }),
+    ...(droppedTables && { droppedTableIds: droppedTables.ids.map(toSmi) }),
+    ...(removedNodes && { removedNodeIds: removedNodes.ids.map(toSmi) }),
     ...(userList && { users: userList.users.map(decodeUser) }),
   };
 }

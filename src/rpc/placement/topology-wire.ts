@@ -15,7 +15,7 @@ import type {
   Topology,
   UserInfo,
 } from '../../cluster/topology.js';
-import { packed, small, unpacked } from '../../util/bytes.js';
+import { fromLatin1, toLatin1, toSmi } from '../../util/bytes.js';
 
 export type NodeAddress = Omit<NodeInfo, 'nodeId' | 'boot' | 'registeredEpoch'>;
 
@@ -44,7 +44,7 @@ export interface WireNode {
   readonly registeredEpoch: number;
 }
 
-type Translated =
+type ConvertedField =
   | 'mode'
   | 'passwordHash'
   | 'olderPasswordHash'
@@ -56,14 +56,14 @@ type Translated =
   | 'movedIn'
   | 'groups';
 
-export interface WireTable extends Omit<TableInfo, Translated> {
+export interface WireTable extends Omit<TableInfo, ConvertedField> {
   readonly mode: WireMode;
   readonly passwordHash: string;
   readonly olderPasswordHash: string;
   readonly byRange: boolean;
   readonly starts: readonly number[];
   readonly startKeys: readonly Buffer[];
-  readonly cuts: readonly WireCut[];
+  readonly cuts: readonly WireSplit[];
   readonly merges: readonly Merge[];
   readonly newestGroupId: number;
   readonly replicasWanted: number;
@@ -77,7 +77,7 @@ export interface WirePosition {
   readonly atKey: Buffer;
 }
 
-type WireCut = Omit<Cut, 'at'> & WirePosition;
+type WireSplit = Omit<Cut, 'at'> & WirePosition;
 
 export interface WireGroup extends Required<Omit<GroupInfo, 'recovery'>> {
   readonly recovery: Recovery | null;
@@ -103,12 +103,12 @@ export function encodeTopology(topology: Topology): WireTopology {
 export function decodeTopology(wire: WireTopology): Topology {
   return {
     clusterId: wire.clusterId,
-    epoch: small(wire.epoch),
+    epoch: toSmi(wire.epoch),
     nodes: wire.nodes.map(decodeNode),
     tables: wire.tables.map(decodeTable),
-    ...(wire.droppedTableIds.length > 0 && { droppedTableIds: wire.droppedTableIds.map(small) }),
+    ...(wire.droppedTableIds.length > 0 && { droppedTableIds: wire.droppedTableIds.map(toSmi) }),
     ...(wire.featureLevel > 0 && { featureLevel: wire.featureLevel }),
-    ...(wire.removedNodeIds.length > 0 && { removedNodeIds: wire.removedNodeIds.map(small) }),
+    ...(wire.removedNodeIds.length > 0 && { removedNodeIds: wire.removedNodeIds.map(toSmi) }),
     ...(wire.users.length > 0 && { users: wire.users.map(decodeUser) }),
   };
 }
@@ -119,10 +119,10 @@ export function encodeNode({ nodeId, boot, registeredEpoch = 0, ...address }: No
 
 export function decodeNode({ nodeId, address, boot, registeredEpoch }: WireNode): NodeInfo {
   return {
-    nodeId: small(nodeId),
-    ...plainAddress(address!),
-    ...(boot && { boot: plainBoot(boot) }),
-    ...(registeredEpoch > 0 && { registeredEpoch: small(registeredEpoch) }),
+    nodeId: toSmi(nodeId),
+    ...decodeNodeAddress(address!),
+    ...(boot && { boot: decodeBoot(boot) }),
+    ...(registeredEpoch > 0 && { registeredEpoch: toSmi(registeredEpoch) }),
   };
 }
 
@@ -134,17 +134,17 @@ export function decodeUser({ name, rules, limited, tables }: WireUser): UserInfo
   return { name, rules, ...(limited && { tables: [...tables] }) };
 }
 
-export function plainBoot({ number, id }: Boot): Boot {
+export function decodeBoot({ number, id }: Boot): Boot {
   return { number, id };
 }
 
 /** Only our fields, as a plain object. */
-export function plainAddress(address: NodeAddress): NodeAddress {
+export function decodeNodeAddress(address: NodeAddress): NodeAddress {
   const { name, host, peerPort, respPort, clusterPort, httpPort, managerPort, zone, machine } = address;
   // On the wire an empty machine name and a manager port of 0 stand for absent fields.
-  const named = machine === undefined || machine === '' ? {} : { machine };
-  const carried = managerPort ? { managerPort } : {};
-  return { name, host, peerPort, respPort, clusterPort, httpPort, ...carried, zone, ...named };
+  const machineField = machine === undefined || machine === '' ? {} : { machine };
+  const managerField = managerPort ? { managerPort } : {};
+  return { name, host, peerPort, respPort, clusterPort, httpPort, ...managerField, zone, ...machineField };
 }
 
 export function encodeTable(table: TableInfo): WireTable {
@@ -154,9 +154,9 @@ export function encodeTable(table: TableInfo): WireTable {
     passwordHash: table.passwordHash ?? '',
     olderPasswordHash: table.olderPasswordHash ?? '',
     byRange: table.by === 'range',
-    starts: (table.starts ?? []).filter(isHash),
-    startKeys: (table.starts ?? []).filter(isName).map(unpacked),
-    cuts: (table.cuts ?? []).map(wireCut),
+    starts: (table.starts ?? []).filter(isHashSlot),
+    startKeys: (table.starts ?? []).filter(isKey).map(fromLatin1),
+    cuts: (table.cuts ?? []).map(encodeSplit),
     merges: table.merges ?? [],
     newestGroupId: table.newestGroupId ?? 0,
     replicasWanted: table.replicasWanted ?? 0,
@@ -167,7 +167,7 @@ export function encodeTable(table: TableInfo): WireTable {
 
 export function decodeTable(wire: WireTable): TableInfo {
   return {
-    tableId: small(wire.tableId),
+    tableId: toSmi(wire.tableId),
     name: wire.name,
     slots: wire.slots,
     replicas: wire.replicas,
@@ -176,10 +176,10 @@ export function decodeTable(wire: WireTable): TableInfo {
     ...(wire.olderPasswordHash !== '' && { olderPasswordHash: wire.olderPasswordHash }),
     ...(wire.byRange && { by: 'range' }),
     ...(wire.starts.length > 0 && { starts: [...wire.starts] }),
-    ...(wire.startKeys.length > 0 && { starts: wire.startKeys.map(packed) }),
-    ...(wire.cuts.length > 0 && { cuts: wire.cuts.map((cut) => plainCut(cut, wire.byRange)) }),
-    ...(wire.merges.length > 0 && { merges: wire.merges.map(plainMerge) }),
-    ...(wire.newestGroupId > 0 && { newestGroupId: small(wire.newestGroupId) }),
+    ...(wire.startKeys.length > 0 && { starts: wire.startKeys.map(toLatin1) }),
+    ...(wire.cuts.length > 0 && { cuts: wire.cuts.map((split) => decodeSplit(split, wire.byRange)) }),
+    ...(wire.merges.length > 0 && { merges: wire.merges.map(decodeMerge) }),
+    ...(wire.newestGroupId > 0 && { newestGroupId: toSmi(wire.newestGroupId) }),
     ...(wire.replicasWanted > 0 && { replicasWanted: wire.replicasWanted }),
     ...(wire.movedIn && { movedIn: true }),
     groups: wire.groups.map(decodeGroup),
@@ -205,48 +205,52 @@ export function decodeGroup({
   recovery,
 }: WireGroup): GroupInfo {
   return {
-    groupId: small(groupId),
-    birthNodeIds: birthNodeIds.map(small),
-    ...(members.length > 0 && { members: members.map(plainMember) }),
+    groupId: toSmi(groupId),
+    birthNodeIds: birthNodeIds.map(toSmi),
+    ...(members.length > 0 && { members: members.map(decodeMember) }),
     ...(nextIncarnation > 0 && { nextIncarnation }),
-    ...(recovery && { recovery: plainRecovery(recovery) }),
+    ...(recovery && { recovery: decodeRecovery(recovery) }),
   };
 }
 
-function isHash(position: Position): position is number {
+function isHashSlot(position: Position): position is number {
   return typeof position === 'number';
 }
 
-function isName(position: Position): position is string {
+function isKey(position: Position): position is string {
   return typeof position === 'string';
 }
 
-function wireCut({ groupId, at, sisterId }: Cut): WireCut {
-  return { groupId, sisterId, ...encodePosition(at) };
+function encodeSplit({ groupId, at, sisterId: rightId }: Cut): WireSplit {
+  return { groupId, sisterId: rightId, ...encodePosition(at) };
 }
 
 const NO_KEY = Buffer.alloc(0);
 
 export function encodePosition(at: Position): WirePosition {
-  return isHash(at) ? { at, atKey: NO_KEY } : { at: 0, atKey: unpacked(at) };
+  return isHashSlot(at) ? { at, atKey: NO_KEY } : { at: 0, atKey: fromLatin1(at) };
 }
 
 export function decodePosition({ at, atKey }: WirePosition, isByRange: boolean): Position {
-  return isByRange ? packed(atKey) : at;
+  return isByRange ? toLatin1(atKey) : at;
 }
 
-function plainCut(cut: WireCut, isByRange: boolean): Cut {
-  return { groupId: small(cut.groupId), at: decodePosition(cut, isByRange), sisterId: small(cut.sisterId) };
+function decodeSplit(split: WireSplit, isByRange: boolean): Cut {
+  return {
+    groupId: toSmi(split.groupId),
+    at: decodePosition(split, isByRange),
+    sisterId: toSmi(split.sisterId),
+  };
 }
 
-function plainMerge({ groupId, guestId }: Merge): Merge {
-  return { groupId: small(groupId), guestId: small(guestId) };
+function decodeMerge({ groupId, guestId: sourceId }: Merge): Merge {
+  return { groupId: toSmi(groupId), guestId: toSmi(sourceId) };
 }
 
-function plainRecovery({ survivor, givenUp }: Recovery): Recovery {
-  return { survivor: plainMember(survivor), givenUp: givenUp.map(plainMember) };
+function decodeRecovery({ survivor, givenUp }: Recovery): Recovery {
+  return { survivor: decodeMember(survivor), givenUp: givenUp.map(decodeMember) };
 }
 
-export function plainMember({ nodeId, incarnation }: GroupMember): GroupMember {
-  return { nodeId: small(nodeId), incarnation: small(incarnation) };
+export function decodeMember({ nodeId, incarnation }: GroupMember): GroupMember {
+  return { nodeId: toSmi(nodeId), incarnation: toSmi(incarnation) };
 }

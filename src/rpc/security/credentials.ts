@@ -42,11 +42,11 @@ export interface Security {
   /** End of this process's certificate, in milliseconds since 1970; undefined without TLS. */
   readonly certificateEndsMs: number | undefined;
   /** True when unknown callers are kept out: by a token, or mutual TLS. */
-  readonly guarded: boolean;
+  readonly requiresAuth: boolean;
   /** New gRPC metadata with the token, if there is one. */
   callMetadata(): Metadata;
   /** Whether a call with this metadata has a valid token, if one is needed. Takes the same time for every wrong token. */
-  admits(metadata: Metadata): boolean;
+  isAuthorized(metadata: Metadata): boolean;
   /** Applies the token file's new content to later calls; those under way go on. False: nothing has changed. Throws as `loadSecurity`. */
   renewToken(text: string): boolean;
   /** Applies new certificates to later connections. False: nothing has changed. Throws as `loadSecurity`. */
@@ -65,8 +65,8 @@ const TOKEN_SCHEME = 'Bearer ';
 /** Reads the files once; throws an Error of one line that names the file or the key. */
 export function loadSecurity(config: SecurityConfig): Security {
   const { clusterToken } = config;
-  let tokens = clusterToken === undefined ? [] : tokensOf(clusterToken);
-  let expected = tokens.map((token) => digest(TOKEN_SCHEME + token));
+  let tokens = clusterToken === undefined ? [] : parseTokens(clusterToken);
+  let expectedDigests = tokens.map((token) => digest(TOKEN_SCHEME + token));
   let transport = config.tls === undefined ? plainText() : mutualTls(readIdentity(config.tls), config.tls);
   return {
     get channelCredentials() {
@@ -81,24 +81,26 @@ export function loadSecurity(config: SecurityConfig): Security {
     get certificateEndsMs() {
       return transport.certificateEndsMs;
     },
-    guarded: clusterToken !== undefined || config.tls !== undefined,
+    requiresAuth: clusterToken !== undefined || config.tls !== undefined,
     callMetadata: () => {
       const metadata = new Metadata();
       if (tokens[0] !== undefined) metadata.set(TOKEN_KEY, TOKEN_SCHEME + tokens[0]);
       return metadata;
     },
-    admits: (metadata) => {
-      if (expected.length === 0) return true;
-      const [shown] = metadata.get(TOKEN_KEY);
-      if (typeof shown !== 'string') return false;
-      const verdicts = expected.map((one) => timingSafeEqual(digest(shown), one));
-      return verdicts.includes(true);
+    isAuthorized: (metadata) => {
+      if (expectedDigests.length === 0) return true;
+      const [presented] = metadata.get(TOKEN_KEY);
+      if (typeof presented !== 'string') return false;
+      const matches = expectedDigests.map((expectedDigest) =>
+        timingSafeEqual(digest(presented), expectedDigest),
+      );
+      return matches.includes(true);
     },
     renewToken: (text) => {
-      const next = tokensOf(text);
+      const next = parseTokens(text);
       if (next.join('\n') === tokens.join('\n')) return false;
       tokens = next;
-      expected = next.map((token) => digest(TOKEN_SCHEME + token));
+      expectedDigests = next.map((token) => digest(TOKEN_SCHEME + token));
       return true;
     },
     renewCertificates: (next) => {
@@ -110,7 +112,7 @@ export function loadSecurity(config: SecurityConfig): Security {
 }
 
 /** Names of these settings in every process's configuration, and on the command line. */
-export interface SecurityKeys {
+export interface SecuritySettings {
   readonly tlsCertFile?: string | undefined;
   readonly tlsKeyFile?: string | undefined;
   readonly tlsCaFile?: string | undefined;
@@ -118,7 +120,7 @@ export interface SecurityKeys {
 }
 
 /** Like loadSecurity; also throws when only some of the TLS files are named. */
-export function securityOf(keys: SecurityKeys): Security {
+export function loadSecurityFromSettings(keys: SecuritySettings): Security {
   const { tlsCertFile: certFile, tlsKeyFile: keyFile, tlsCaFile: caFile, clusterToken } = keys;
   if (certFile !== undefined && keyFile !== undefined && caFile !== undefined) {
     return loadSecurity({ tls: { certFile, keyFile, caFile }, clusterToken });
@@ -132,17 +134,19 @@ export function securityOf(keys: SecurityKeys): Security {
  * Throws unless `host` may be listened on: anywhere when guarded, else on loopback only.
  * `what` is for the message, e.g. `the peer port`.
  */
-export function requireSafeListen(security: Security, host: string, what: string): void {
-  if (security.guarded || isLoopback(host)) return;
+export function requireSafeListen(security: Security, host: string, portName: string): void {
+  if (security.requiresAuth || isLoopback(host)) return;
   throw new Error(
-    `${what} would be open to the network on ${host}: set cluster-token or tls (certFile, keyFile, caFile), or listen on 127.0.0.1`,
+    `${portName} would be open to the network on ${host}: set cluster-token or tls (certFile, keyFile, caFile), or listen on 127.0.0.1`,
   );
 }
 
 /** Names other than `localhost` are not resolved: what they mean may change after the check. */
 export function isLoopback(host: string): boolean {
-  const bare = host.startsWith('[') && host.endsWith(']') ? host.slice(1, -1) : host;
-  return bare === 'localhost' || bare === '::1' || /^(::ffff:)?127(\.\d{1,3}){3}$/.test(bare);
+  const unbracketed = host.startsWith('[') && host.endsWith(']') ? host.slice(1, -1) : host;
+  return (
+    unbracketed === 'localhost' || unbracketed === '::1' || /^(::ffff:)?127(\.\d{1,3}){3}$/.test(unbracketed)
+  );
 }
 
 /** `host:port` as gRPC and messages want it: IPv6 in brackets. */
@@ -153,7 +157,7 @@ export function hostPort(host: string, port: number): string {
 const TOKENS_MAX = 2;
 
 /** HTTP headers hold printable ASCII; a token of spaces would be trimmed on the way. */
-function tokensOf(text: string): readonly string[] {
+function parseTokens(text: string): readonly string[] {
   const tokens = text.split(/\r?\n/).filter((line) => line !== '');
   if (tokens.length === 0 || !tokens.every((token) => /^[\x21-\x7e]+$/.test(token)))
     throw new Error(
@@ -164,9 +168,12 @@ function tokensOf(text: string): readonly string[] {
   return tokens;
 }
 
-type Transport = Pick<Security, 'channelCredentials' | 'serverCredentials' | 'tls' | 'certificateEndsMs'>;
+type TransportSecurity = Pick<
+  Security,
+  'channelCredentials' | 'serverCredentials' | 'tls' | 'certificateEndsMs'
+>;
 
-function plainText(): Transport {
+function plainText(): TransportSecurity {
   return {
     channelCredentials: ChannelCredentials.createInsecure(),
     serverCredentials: ServerCredentials.createInsecure(),
@@ -184,11 +191,13 @@ function readIdentity({ caFile, keyFile, certFile }: TlsFiles): TlsIdentity {
 }
 
 /** `files` are named in error messages. */
-function mutualTls(identity: TlsIdentity, files: TlsFiles): Transport {
+function mutualTls(identity: TlsIdentity, files: TlsFiles): TransportSecurity {
   const { ca, cert, key } = identity;
   try {
     return {
-      channelCredentials: ChannelCredentials.createSsl(ca, key, cert, { checkServerIdentity: checkMember }),
+      channelCredentials: ChannelCredentials.createSsl(ca, key, cert, {
+        checkServerIdentity: checkClusterCertificate,
+      }),
       serverCredentials: ServerCredentials.createSsl(ca, [{ private_key: key, cert_chain: cert }], true),
       tls: identity,
       certificateEndsMs: Date.parse(new X509Certificate(cert).validTo),
@@ -199,11 +208,11 @@ function mutualTls(identity: TlsIdentity, files: TlsFiles): Transport {
 }
 
 /** Checks a certificate that the authority has signed: it must name a member of the cluster, or the address. */
-export const checkMember: typeof checkServerIdentity = (host, certificate) =>
+export const checkClusterCertificate: typeof checkServerIdentity = (host, certificate) =>
   checkServerIdentity(MEMBER_NAME, certificate) && checkServerIdentity(host, certificate);
 
-function isSameIdentity(one: TlsIdentity, other: TlsIdentity): boolean {
-  return one.ca.equals(other.ca) && one.cert.equals(other.cert) && one.key.equals(other.key);
+function isSameIdentity(a: TlsIdentity, b: TlsIdentity): boolean {
+  return a.ca.equals(b.ca) && a.cert.equals(b.cert) && a.key.equals(b.key);
 }
 
 function readPem(key: string, path: string): Buffer {

@@ -10,7 +10,7 @@ import { decodeText } from '../../runtime/config-parsing.js';
 import type { Env, Timer } from '../../runtime/env.js';
 import type { Security, TlsIdentity } from './credentials.js';
 
-const LOOK_EVERY_MS = 2000;
+const POLL_INTERVAL_MS = 2000;
 
 export interface SecretFiles {
   /** Undefined when the token has no file, and stays. */
@@ -21,25 +21,26 @@ export interface SecretFiles {
 }
 
 /** Follows the files, and returns a function that ends it. */
-export function followSecretFiles(files: SecretFiles, security: Security, env: Env): () => void {
+export function watchSecretFiles(files: SecretFiles, security: Security, env: Env): () => void {
   const { clusterTokenFile, tlsCertFile: cert, tlsKeyFile: key, tlsCaFile: ca } = files;
-  const ends: (() => void)[] = [];
-  if (clusterTokenFile !== undefined) ends.push(followToken(clusterTokenFile, security, env));
+  const stopCallbacks: (() => void)[] = [];
+  if (clusterTokenFile !== undefined) stopCallbacks.push(watchToken(clusterTokenFile, security, env));
   if (cert !== undefined && key !== undefined && ca !== undefined)
-    ends.push(followCertificates({ cert, key, ca }, security, env));
+    stopCallbacks.push(watchCertificates({ cert, key, ca }, security, env));
   return () => {
-    for (const end of ends) end();
+    for (const stop of stopCallbacks) stop();
   };
 }
 
-function followToken(file: string, security: Security, env: Env): () => void {
+function watchToken(file: string, security: Security, env: Env): () => void {
   return pollFile(env, 'the cluster token stays as it was', file, async () => {
     const text = decodeText(await readFile(file)).trim();
-    if (security.renewToken(text)) env.log.info('cluster token changed', { file, tokens: marksOf(text) });
+    if (security.renewToken(text))
+      env.log.info('cluster token changed', { file, tokens: tokenFingerprints(text) });
   });
 }
 
-function followCertificates(
+function watchCertificates(
   files: Readonly<Record<keyof TlsIdentity, string>>,
   security: Security,
   env: Env,
@@ -52,41 +53,41 @@ function followCertificates(
   });
 }
 
-/** Calls `look` every few seconds, and returns a function that stops this. An error is logged once, with the message `asItWas`. */
+/** Calls `look` every few seconds, and returns a function that stops this. An error is logged once, with the message `errorMessage`. */
 export function pollFile(
   env: Env,
-  asItWas: string,
+  errorMessage: string,
   file: string,
-  look: () => Promise<void>,
-  everyMs = LOOK_EVERY_MS,
+  poll: () => Promise<void>,
+  intervalMs = POLL_INTERVAL_MS,
 ): () => void {
-  let trouble = '';
+  let lastError = '';
   let timer: Timer | undefined;
-  let ended = false;
-  const lookLater = (): void => {
-    timer = env.after(everyMs, async () => {
+  let stopped = false;
+  const schedulePoll = (): void => {
+    timer = env.after(intervalMs, async () => {
       try {
-        await look();
-        trouble = '';
+        await poll();
+        lastError = '';
       } catch (error) {
-        const why = error instanceof Error ? error.message : String(error);
-        if (why !== trouble) env.log.warn(asItWas, { file, why });
-        trouble = why;
+        const reason = error instanceof Error ? error.message : String(error);
+        if (reason !== lastError) env.log.warn(errorMessage, { file, why: reason });
+        lastError = reason;
       }
-      if (!ended) lookLater();
+      if (!stopped) schedulePoll();
     });
   };
-  lookLater();
+  schedulePoll();
   return () => {
-    ended = true;
+    stopped = true;
     timer?.cancel();
   };
 }
 
 /** Short digests that let an operator compare the tokens of all processes without seeing them. The first is that of the token which this process sends. */
-function marksOf(text: string): string {
-  const marks = text
+function tokenFingerprints(text: string): string {
+  const fingerprints = text
     .split(/\r?\n/)
     .map((token) => createHash('sha256').update(token).digest('hex').slice(0, 8));
-  return marks.join(' ');
+  return fingerprints.join(' ');
 }

@@ -42,7 +42,7 @@ function addressService(): ServiceDefinition {
 
 export function serveAddresses(server: Server, security: Security, handler: ExchangeHandler): void {
   const exchange: handleUnaryCall<ExchangeRequest, ExchangeResponse> = (call, callback) => {
-    if (!security.admits(call.metadata))
+    if (!security.isAuthorized(call.metadata))
       return callback({ code: status.UNAUTHENTICATED, details: 'wrong or missing cluster token' });
     const response = handler(call.request);
     if (response === undefined)

@@ -3,7 +3,7 @@
  */
 import type { ServerWritableStream, ServiceDefinition, UntypedServiceImplementation } from '@grpc/grpc-js';
 import { status } from '@grpc/grpc-js';
-import { callFailure, GrpcClient } from '../grpc/grpc-client.js';
+import { GrpcClient, grpcErrorMessage } from '../grpc/grpc-client.js';
 import { loadProto, serviceDefinition } from '../grpc/proto.js';
 import type { Security } from '../security/credentials.js';
 
@@ -27,7 +27,7 @@ export class NotReadable extends Error {
 
   constructor(
     /** `elsewhere`: another node leads the slot, or this one can't be reached. `gone`: the log no longer has the requested entries. */
-    readonly why: 'elsewhere' | 'gone',
+    readonly reason: 'elsewhere' | 'gone',
     message: string,
   ) {
     super(message);
@@ -40,7 +40,7 @@ export interface SlotReader {
   readLog(groupId: number, afterIndex: number): AsyncIterable<LogPart>;
 }
 
-const CODES = { elsewhere: status.FAILED_PRECONDITION, gone: status.OUT_OF_RANGE } as const;
+const STATUS_BY_REASON = { elsewhere: status.FAILED_PRECONDITION, gone: status.OUT_OF_RANGE } as const;
 
 export function backupService(): ServiceDefinition {
   return serviceDefinition(loadProto('talus/backup/v1/backup.proto'), 'talus.backup.v1.BackupService');
@@ -58,8 +58,8 @@ export function backupHandlers(security: Security, slots: SlotReader): UntypedSe
   const serve =
     <Request, Part>(read: (request: Request) => AsyncIterable<Part>) =>
     (call: Call<Request, Part>): void => {
-      if (security.admits(call.metadata)) void stream(call, () => read(call.request));
-      else fail(call, status.UNAUTHENTICATED, 'wrong or missing cluster token');
+      if (security.isAuthorized(call.metadata)) void streamParts(call, () => read(call.request));
+      else endWithStatus(call, status.UNAUTHENTICATED, 'wrong or missing cluster token');
     };
   return {
     ReadState: serve(({ groupId }: StateRequest) => slots.readState(groupId)),
@@ -68,7 +68,7 @@ export function backupHandlers(security: Security, slots: SlotReader): UntypedSe
 }
 
 /** Sends the parts as fast as they are taken. Ends with the call, whichever side ends it. */
-async function stream<Request, Part>(
+async function streamParts<Request, Part>(
   call: Call<Request, Part>,
   read: () => AsyncIterable<Part>,
 ): Promise<void> {
@@ -83,19 +83,23 @@ async function stream<Request, Part>(
       });
     }
     call.end();
-  } catch (why) {
-    const code = why instanceof NotReadable ? CODES[why.why] : status.UNAVAILABLE;
-    fail(call, code, (why as Error).message);
+  } catch (error) {
+    const code = error instanceof NotReadable ? STATUS_BY_REASON[error.reason] : status.UNAVAILABLE;
+    endWithStatus(call, code, (error as Error).message);
   }
 }
 
 /** Ends a stream with a status, in the way that grpc-js expects. */
-function fail(call: { emit(event: 'error', error: object): unknown }, code: status, details: string): void {
+function endWithStatus(
+  call: { emit(event: 'error', error: object): unknown },
+  code: status,
+  details: string,
+): void {
   call.emit('error', { code, details });
 }
 
 /** The client's end, for one node. */
-export class RemoteSlots implements SlotReader {
+export class RemoteSlotReader implements SlotReader {
   private readonly client: GrpcClient;
 
   constructor(
@@ -106,18 +110,18 @@ export class RemoteSlots implements SlotReader {
   }
 
   readState(groupId: number): AsyncIterable<StatePart> {
-    return this.parts(this.client.stream<StatePart>('ReadState', { groupId }));
+    return this.translateErrors(this.client.stream<StatePart>('ReadState', { groupId }));
   }
 
   readLog(groupId: number, afterIndex: number): AsyncIterable<LogPart> {
-    return this.parts(this.client.stream<LogPart>('ReadLog', { groupId, afterIndex }));
+    return this.translateErrors(this.client.stream<LogPart>('ReadLog', { groupId, afterIndex }));
   }
 
   close(): void {
     this.client.close();
   }
 
-  private async *parts<Part>(parts: AsyncIterable<Part>): AsyncGenerator<Part, void> {
+  private async *translateErrors<Part>(parts: AsyncIterable<Part>): AsyncGenerator<Part, void> {
     try {
       yield* parts;
     } catch (error) {
@@ -126,10 +130,10 @@ export class RemoteSlots implements SlotReader {
         throw new Error(
           `the node at ${this.address} is of an earlier version, which has no backups: upgrade all nodes first`,
         );
-      const message = callFailure(error);
+      const message = grpcErrorMessage(error);
       // Any other node would answer the same.
       if (code === undefined || code === status.UNAUTHENTICATED) throw new Error(message);
-      throw new NotReadable(code === CODES.gone ? 'gone' : 'elsewhere', message);
+      throw new NotReadable(code === STATUS_BY_REASON.gone ? 'gone' : 'elsewhere', message);
     }
   }
 }

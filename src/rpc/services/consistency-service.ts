@@ -28,7 +28,7 @@ export function consistencyHandlers(
     { metadata, request },
     callback,
   ) => {
-    if (!security.admits(metadata))
+    if (!security.isAuthorized(metadata))
       return callback({ code: status.UNAUTHENTICATED, details: 'wrong or missing cluster token' });
     if (((request.pass as Pass | null)?.row.length ?? 0) < ROW_BYTES_MIN)
       return callback({ code: status.INVALID_ARGUMENT, details: 'pass.row: expected at least two bytes' });

@@ -6,7 +6,7 @@
  * is reached by one. A healthy cluster makes no calls.
  */
 
-import { ADDRESS } from '../../runtime/config-parsing.js';
+import { ADDRESS_PATTERN } from '../../runtime/config-parsing.js';
 import type { Env, Timer } from '../../runtime/env.js';
 import type { Security } from '../security/credentials.js';
 import { type AddressBook, isValidLocation, type NodeLocation } from '../transport/address-book.js';
@@ -17,14 +17,14 @@ export interface DiscoveryOptions {
   readonly security: Security;
   readonly clusterId: string;
   readonly bootId: string;
-  readonly own: NodeLocation;
-  readonly book: AddressBook;
+  readonly ownLocation: NodeLocation;
+  readonly addressBook: AddressBook;
   /** The configured addresses of managers. The first is asked in every round, because `talus join` puts the newest there. */
   readonly seeds: readonly string[];
   /** `host:port` of the peer ports that this node dials. */
   peerAddresses(): readonly string[];
   /** Whether all peers and the placement manager are connected. */
-  isComplete(): boolean;
+  isFullyConnected(): boolean;
   /** The separate placement manager that this node has a session with. */
   pmAddress(): string | undefined;
   /** Called with the address of another node's separate placement manager. */
@@ -47,9 +47,9 @@ export class Discovery {
   start(): void {
     const { env } = this.options;
     this.timer = env.after(this.intervalMs * (0.5 + env.random.float() / 2), () => {
-      const isComplete = this.options.isComplete();
-      this.intervalMs = isComplete ? INTERVAL_MIN_MS : Math.min(this.intervalMs * 2, INTERVAL_MAX_MS);
-      if (!isComplete) for (const address of this.nextTargets()) void this.exchangeWith(address);
+      const isFullyConnected = this.options.isFullyConnected();
+      this.intervalMs = isFullyConnected ? INTERVAL_MIN_MS : Math.min(this.intervalMs * 2, INTERVAL_MAX_MS);
+      if (!isFullyConnected) for (const address of this.nextTargets()) void this.exchangeWith(address);
       this.start();
     });
   }
@@ -59,10 +59,10 @@ export class Discovery {
   }
 
   readonly handle: ExchangeHandler = (request) => {
-    const { clusterId, bootId, own } = this.options;
-    const identity = { clusterId, nodeId: own.nodeId, bootId };
+    const { clusterId, bootId, ownLocation } = this.options;
+    const identity = { clusterId, nodeId: ownLocation.nodeId, bootId };
     if (request.clusterId !== clusterId) return identity;
-    this.learn(request.known);
+    this.mergeAddresses(request.known);
     return { ...identity, known: this.known() };
   };
 
@@ -79,19 +79,23 @@ export class Discovery {
     const { clusterId } = this.options;
     const request = { clusterId, known: this.known() };
     const response = await exchangeAddresses(address, this.options, request, CALL_TIMEOUT_MS);
-    if (response?.clusterId === clusterId) this.learn(response.known);
+    if (response?.clusterId === clusterId) this.mergeAddresses(response.known);
   }
 
   private known(): KnownAddresses {
-    const { own, book } = this.options;
-    return { nodes: [own, ...book.newest()], pmAddress: this.options.pmAddress() ?? '' };
+    const { ownLocation, addressBook } = this.options;
+    return {
+      nodes: [ownLocation, ...addressBook.latestLocations()],
+      pmAddress: this.options.pmAddress() ?? '',
+    };
   }
 
-  private learn(known: KnownAddresses | null | undefined): void {
+  private mergeAddresses(known: KnownAddresses | null | undefined): void {
     if (!known) return;
-    const { own, book } = this.options;
+    const { ownLocation, addressBook } = this.options;
     for (const location of known.nodes)
-      if (location.nodeId !== own.nodeId && isValidLocation(location)) book.noteReport(location);
-    if (ADDRESS.test(known.pmAddress)) this.options.onPmAddress(known.pmAddress);
+      if (location.nodeId !== ownLocation.nodeId && isValidLocation(location))
+        addressBook.recordReported(location);
+    if (ADDRESS_PATTERN.test(known.pmAddress)) this.options.onPmAddress(known.pmAddress);
   }
 }

@@ -71,7 +71,7 @@ export async function startPeerServer(options: PeerServerOptions): Promise<PeerS
   health.addToServer(server);
   if (options.reflection) new ReflectionService(loadProto('talus/peer/v1/peer.proto')).addToServer(server);
   const { windowBytes } = transport.limits;
-  const listener = await listenGrpc(server, { host, port, security, what: 'the peer port', windowBytes });
+  const listener = await listenGrpc(server, { host, port, security, portName: 'the peer port', windowBytes });
   return {
     port: listener.port,
     setServing: (serving) => {

@@ -22,9 +22,9 @@ interface FollowPmRequest {
   readonly epoch?: number;
 }
 
-const ASK_TIMEOUT_MS = 5000;
+const CALL_TIMEOUT_MS = 5000;
 /** PM's address when it listens on all addresses of its machine. */
-const ANYWHERE = /^(0\.0\.0\.0|\[::\])(?=:)/;
+const WILDCARD_HOST = /^(0\.0\.0\.0|\[::\])(?=:)/;
 
 export function topologyService(): ServiceDefinition {
   const loaded = loadProto('talus/placement/v1/topology.proto');
@@ -41,76 +41,77 @@ export function topologyHandlers(
     throw new Error('the node carries no manager');
   },
 ): UntypedServiceImplementation {
-  const answer: handleUnaryCall<object, Response> = (call, callback) => {
-    if (!security.admits(call.metadata)) {
+  const handleGetTopology: handleUnaryCall<object, Response> = (call, callback) => {
+    if (!security.isAuthorized(call.metadata)) {
       callback({ code: status.UNAUTHENTICATED, details: 'wrong or missing cluster token' });
       return;
     }
-    const known = topology();
-    if (known === undefined) callback({ code: status.UNAVAILABLE, details: 'the node has no topology yet' });
-    else callback(null, { topology: encodeTopology(known) });
+    const current = topology();
+    if (current === undefined)
+      callback({ code: status.UNAVAILABLE, details: 'the node has no topology yet' });
+    else callback(null, { topology: encodeTopology(current) });
   };
-  const follow: handleUnaryCall<FollowPmRequest, object> = (call, callback) => {
+  const handleFollowPm: handleUnaryCall<FollowPmRequest, object> = (call, callback) => {
     const { address, clusterId, epoch = 0 } = call.request;
-    if (!security.admits(call.metadata))
+    if (!security.isAuthorized(call.metadata))
       return callback({ code: status.UNAUTHENTICATED, details: 'wrong or missing cluster token' });
     if (topology()?.clusterId !== clusterId)
       return callback({ code: status.FAILED_PRECONDITION, details: 'the node belongs to another cluster' });
-    followPm(address.replace(ANYWHERE, hostOf(call.getPeer())), epoch);
+    followPm(address.replace(WILDCARD_HOST, parseHost(call.getPeer())), epoch);
     callback(null, {});
   };
-  const begin: handleUnaryCall<Response, object> = (call, callback) => {
-    if (!security.admits(call.metadata))
+  const handleBeginManager: handleUnaryCall<Response, object> = (call, callback) => {
+    if (!security.isAuthorized(call.metadata))
       return callback({ code: status.UNAUTHENTICATED, details: 'wrong or missing cluster token' });
     beginManager(decodeTopology(call.request.topology!)).then(
       () => callback(null, {}),
-      (why: Error) => callback({ code: status.FAILED_PRECONDITION, details: why.message }),
+      (error: Error) => callback({ code: status.FAILED_PRECONDITION, details: error.message }),
     );
   };
-  return { GetTopology: answer, FollowPm: follow, BeginManager: begin };
+  return { GetTopology: handleGetTopology, FollowPm: handleFollowPm, BeginManager: handleBeginManager };
 }
 
 /** The host in `10.0.0.1:5342` or `[::1]:5342`. */
-function hostOf(peer: string): string {
+function parseHost(peer: string): string {
   return peer.slice(0, peer.lastIndexOf(':'));
 }
 
 /** `address`: where the node's peers reach it. Rejects with a ServiceError. */
-export async function topologyAt(address: string, security: Security, env: Env): Promise<Topology> {
-  const answer = await ask<Response>(address, security, env, 'GetTopology', {});
-  return decodeTopology(answer.topology!);
+export async function fetchTopology(address: string, security: Security, env: Env): Promise<Topology> {
+  const response = await callNode<Response>(address, security, env, 'GetTopology', {});
+  return decodeTopology(response.topology!);
 }
 
 /** Sends PM's address to a node. */
-export async function tellPmAddress(
+export async function announcePmAddress(
   address: string,
   pm: FollowPmRequest,
   security: Security,
   env: Env,
 ): Promise<void> {
-  await ask(address, security, env, 'FollowPm', pm);
+  await callNode(address, security, env, 'FollowPm', pm);
 }
 
 /** Sends a node a topology with a new manager's slot. Rejects with a ServiceError. */
-export async function beginManagerAt(
+export async function bootstrapManagerAt(
   address: string,
   topology: Topology,
   security: Security,
   env: Env,
 ): Promise<void> {
-  await ask(address, security, env, 'BeginManager', { topology: encodeTopology(topology) });
+  await callNode(address, security, env, 'BeginManager', { topology: encodeTopology(topology) });
 }
 
-async function ask<Answer>(
+async function callNode<Result>(
   address: string,
   security: Security,
   env: Env,
   method: string,
   request: object,
-): Promise<Answer> {
+): Promise<Result> {
   const client = new GrpcClient(topologyService(), address, security);
   try {
-    return await client.unary<Answer>(method, request, env.wallMs() + ASK_TIMEOUT_MS);
+    return await client.unary<Result>(method, request, env.wallMs() + CALL_TIMEOUT_MS);
   } finally {
     client.close();
   }

@@ -11,18 +11,18 @@ import type { Env } from '../../runtime/env.js';
 import type { Security } from '../security/credentials.js';
 import type { Frames, PeerMethodName } from './frames.js';
 import {
-  answerHello,
   type ConnectionId,
-  checkCaller,
+  createHelloReply,
   type Hello,
   type PeerIdentity,
-  type Refusal,
+  type Rejection,
+  validateCallerHello,
 } from './handshake.js';
 import type { KnownBoots } from './known-boots.js';
 import type { TransportLimits } from './limits.js';
 import { formatRunMark, type RunMarks } from './run-marks.js';
-import { type LaneFigures, LaneWriter } from './stream-writer.js';
-import type { AnswerLane, Lane, NodeId, TransportHandlers } from './transport.js';
+import { type StreamStats, StreamWriter } from './stream-writer.js';
+import type { NodeId, ResponseStreamKind, StreamKind, TransportHandlers } from './transport.js';
 
 export type PeerCall = ServerDuplexStream<Frames, Frames>;
 
@@ -34,19 +34,19 @@ export interface AcceptedPeersOptions {
   readonly boots: KnownBoots;
   readonly runMarks: RunMarks | undefined;
   /** Called with the Hello of each new connection, before any of its frames. */
-  readonly greeted: (hello: Hello) => void;
+  readonly onHello: (hello: Hello) => void;
   readonly handlers: () => TransportHandlers;
-  readonly figures: LaneFigures;
+  readonly stats: StreamStats;
 }
 
-const LANE_OF_METHOD: Readonly<Record<PeerMethodName, Lane>> = {
+const REQUEST_STREAM_BY_METHOD: Readonly<Record<PeerMethodName, StreamKind>> = {
   Control: 'control',
   BinlogSync: 'sync',
   Forward: 'request',
   Snapshot: 'snapshot',
 };
 
-const ANSWER_OF_METHOD: Readonly<Partial<Record<PeerMethodName, AnswerLane>>> = {
+const RESPONSE_STREAM_BY_METHOD: Readonly<Partial<Record<PeerMethodName, ResponseStreamKind>>> = {
   BinlogSync: 'ack',
   Forward: 'reply',
   Snapshot: 'snapshotAck',
@@ -66,23 +66,23 @@ export class AcceptedPeers {
     // Without a listener an error event would be thrown; the end of a call is seen by its other events.
     call.on('error', () => {});
     const { identity, security, boots } = this.options;
-    const checked = checkCaller(call.metadata, identity, security, boots);
+    const checked = validateCallerHello(call.metadata, identity, security, boots);
     if (checked.kind === 'refused') {
-      this.options.env.log.warn('call refused', { from: call.getPeer(), why: checked.refusal.details });
-      refuse(call, checked.refusal);
+      this.options.env.log.warn('call refused', { from: call.getPeer(), why: checked.rejection.details });
+      endWithStatus(call, checked.rejection);
       return;
     }
-    const connection = this.connectionOf(checked.hello);
-    if ('code' in connection) refuse(call, connection);
+    const connection = this.getOrCreateConnection(checked.hello);
+    if ('code' in connection) endWithStatus(call, connection);
     else connection.add(method, call);
   }
 
-  send(to: NodeId, lane: AnswerLane, message: Buffer): boolean {
-    return this.connections.get(to)?.send(lane, message) ?? false;
+  send(to: NodeId, streamKind: ResponseStreamKind, message: Buffer): boolean {
+    return this.connections.get(to)?.send(streamKind, message) ?? false;
   }
 
-  unsentBytes(to: NodeId, lane: AnswerLane): number {
-    return this.connections.get(to)?.unsentBytes(lane) ?? 0;
+  unsentBytes(to: NodeId, streamKind: ResponseStreamKind): number {
+    return this.connections.get(to)?.unsentBytes(streamKind) ?? 0;
   }
 
   /** The start of the peer's process, if it has a live connection here. */
@@ -96,7 +96,7 @@ export class AcceptedPeers {
   }
 
   /** Ends the connections of nodes that are removed from the cluster. They get the reason when they call again. */
-  drop(removed: readonly NodeId[]): void {
+  disconnectRemoved(removed: readonly NodeId[]): void {
     for (const nodeId of removed)
       this.connections.get(nodeId)?.end('removed from the cluster', status.ABORTED);
   }
@@ -108,26 +108,26 @@ export class AcceptedPeers {
     this.connections.clear();
   }
 
-  private connectionOf(hello: Hello): AcceptedConnection | Refusal {
+  private getOrCreateConnection(hello: Hello): AcceptedConnection | Rejection {
     if (this.closed) return { code: status.UNAVAILABLE, details: 'node is stopping' };
     const current = this.connections.get(hello.nodeId);
-    if (current !== undefined && isSame(current.id, hello.connection)) {
+    if (current !== undefined && isSameConnection(current.id, hello.connection)) {
       return current.isLive ? current : aborted('this connection has ended');
     }
-    if (current !== undefined && isOlder(hello.connection, current.id))
+    if (current !== undefined && isOlderConnection(hello.connection, current.id))
       return aborted('a newer connection stands');
-    if (current === undefined && !this.makeRoom()) {
+    if (current === undefined && !this.ensureCapacity()) {
       return { code: status.RESOURCE_EXHAUSTED, details: 'too many peers' };
     }
     current?.end('replaced by a newer connection', status.ABORTED);
     const connection = new AcceptedConnection(this.options, hello);
     this.connections.set(hello.nodeId, connection);
-    this.options.greeted(hello);
+    this.options.onHello(hello);
     return connection;
   }
 
   /** Makes room by forgetting ended connections, never by ending one. */
-  private makeRoom(): boolean {
+  private ensureCapacity(): boolean {
     if (this.connections.size < this.options.limits.incomingPeersMax) return true;
     for (const [nodeId, connection] of this.connections) {
       if (connection.isLive) continue;
@@ -142,7 +142,7 @@ class AcceptedConnection {
   private readonly options: AcceptedPeersOptions;
   readonly hello: Hello;
   private readonly calls = new Map<PeerMethodName, PeerCall>();
-  private readonly lanes = new Map<AnswerLane, LaneWriter>();
+  private readonly writers = new Map<ResponseStreamKind, StreamWriter>();
   private live = true;
 
   constructor(options: AcceptedPeersOptions, hello: Hello) {
@@ -160,16 +160,16 @@ class AcceptedConnection {
 
   add(method: PeerMethodName, call: PeerCall): void {
     if (this.calls.has(method)) {
-      refuse(call, aborted(`${method} is open already`));
+      endWithStatus(call, aborted(`${method} is open already`));
       return;
     }
     this.calls.set(method, call);
-    const answer = ANSWER_OF_METHOD[method];
-    if (answer !== undefined) this.lanes.set(answer, this.lane(answer, call));
-    call.on('data', (frames: Frames) => this.received(LANE_OF_METHOD[method], frames));
+    const responseKind = RESPONSE_STREAM_BY_METHOD[method];
+    if (responseKind !== undefined) this.writers.set(responseKind, this.createWriter(responseKind, call));
+    call.on('data', (frames: Frames) => this.onFrames(REQUEST_STREAM_BY_METHOD[method], frames));
     call.on('end', () => this.end('ended by the peer', status.CANCELLED));
     call.on('cancelled', () => this.end('broken', status.CANCELLED));
-    call.sendMetadata(answerHello(this.options.identity, this.hello));
+    call.sendMetadata(createHelloReply(this.options.identity, this.hello));
     if (method === 'Control') this.sendRunMark();
   }
 
@@ -187,64 +187,64 @@ class AcceptedConnection {
     call.write([Buffer.from(formatRunMark(mark))]);
   }
 
-  send(lane: AnswerLane, message: Buffer): boolean {
-    return this.lanes.get(lane)?.send(message) ?? false;
+  send(streamKind: ResponseStreamKind, message: Buffer): boolean {
+    return this.writers.get(streamKind)?.send(message) ?? false;
   }
 
-  unsentBytes(lane: AnswerLane): number {
-    return this.lanes.get(lane)?.unsentBytes ?? 0;
+  unsentBytes(streamKind: ResponseStreamKind): number {
+    return this.writers.get(streamKind)?.unsentBytes ?? 0;
   }
 
-  end(why: string, code: status): void {
+  end(reason: string, code: status): void {
     if (!this.live) return;
     this.live = false;
-    for (const lane of this.lanes.values()) lane.close();
-    this.lanes.clear();
+    for (const writer of this.writers.values()) writer.close();
+    this.writers.clear();
     for (const call of this.calls.values()) {
-      if (!call.cancelled) refuse(call, { code, details: why });
+      if (!call.cancelled) endWithStatus(call, { code, details: reason });
     }
     this.calls.clear();
   }
 
-  private lane(lane: AnswerLane, sink: PeerCall): LaneWriter {
-    const { limits, figures } = this.options;
+  private createWriter(streamKind: ResponseStreamKind, sink: PeerCall): StreamWriter {
+    const { limits, stats } = this.options;
     const { messageBytesMax, unsentBytesMax } = limits;
     // Answers come in bursts, from one disk callback or one turn of the slots: a microtask is enough to batch them.
-    const gather = queueMicrotask;
-    return new LaneWriter({
-      gather,
+    const scheduleFlush = queueMicrotask;
+    return new StreamWriter({
+      scheduleFlush,
       sink,
       messageBytesMax,
-      unsentBytesMax: unsentBytesMax[lane],
-      ...(lane === 'reply' && { bulkBytesMax: limits.replyBulkBytesMax }),
-      figures,
+      unsentBytesMax: unsentBytesMax[streamKind],
+      ...(streamKind === 'reply' && { bulkBytesMax: limits.replyBulkBytesMax }),
+      stats,
     });
   }
 
-  private received(lane: Lane, frames: Frames): void {
+  private onFrames(streamKind: StreamKind, frames: Frames): void {
     const handlers = this.options.handlers();
     for (const frame of frames) {
       // A handler may close the transport between two frames of one message.
       if (!this.live) return;
-      handlers.onMessage(this.hello.nodeId, lane, frame);
+      handlers.onMessage(this.hello.nodeId, streamKind, frame);
     }
   }
 }
 
 /** Ends a call with a status: grpc-js makes one of an error event. */
-function refuse(call: PeerCall, refusal: Refusal): void {
-  call.emit('error', refusal);
+function endWithStatus(call: PeerCall, callStatus: Rejection): void {
+  call.emit('error', callStatus);
 }
 
-function aborted(details: string): Refusal {
+function aborted(details: string): Rejection {
   return { code: status.ABORTED, details };
 }
 
-function isSame(one: ConnectionId, other: ConnectionId): boolean {
-  return one.boot === other.boot && one.sequence === other.sequence;
+function isSameConnection(a: ConnectionId, b: ConnectionId): boolean {
+  return a.boot === b.boot && a.sequence === b.sequence;
 }
 
 /** Whether `one` is older than `other`. False for connections of different processes: there the one that arrives later wins. */
-function isOlder(one: ConnectionId, other: ConnectionId): boolean {
-  return one.boot === other.boot && one.sequence < other.sequence;
+function isOlderConnection(a: ConnectionId, b: ConnectionId): boolean {
+  return a.boot === b.boot && a.sequence < b.sequence;
 }

@@ -5,7 +5,7 @@
  * more sources: a peer's own greeting (handshake.ts), and reports by other nodes (rpc/services/discovery.ts). An address of a later start supersedes the earlier ones.
  * A report never does, because it may describe a clone that was rejected; it only adds an address to try.
  */
-import { HOST } from '../../runtime/config-parsing.js';
+import { HOST_PATTERN } from '../../runtime/config-parsing.js';
 import type { NodeId, PeerAddress } from './transport.js';
 
 /** Where one start of a node listens. */
@@ -24,51 +24,52 @@ const NODES_MAX = 4096;
 export class AddressBook {
   /** Called when `candidates` may have changed for a node. */
   onChange: (nodeId: NodeId) => void = () => {};
-  private readonly greeted = new Map<NodeId, NodeLocation>();
+  private readonly announced = new Map<NodeId, NodeLocation>();
   private readonly reported = new Map<NodeId, NodeLocation>();
 
   /** Records the address in a greeting that was accepted. */
-  noteGreeting(location: NodeLocation): void {
-    this.put(this.greeted, location);
+  recordAnnounced(location: NodeLocation): void {
+    this.put(this.announced, location);
   }
 
   /** Records an address that another node has reported. */
-  noteReport(location: NodeLocation): void {
+  recordReported(location: NodeLocation): void {
     if (location.bootNumber > (this.reported.get(location.nodeId)?.bootNumber ?? 0))
       this.put(this.reported, location);
   }
 
   forget(nodeId: NodeId): void {
-    this.greeted.delete(nodeId);
+    this.announced.delete(nodeId);
     this.reported.delete(nodeId);
   }
 
   /** The address in the node's last greeting, unless the topology has a later start. */
-  greeting(nodeId: NodeId, storedBootNumber = 0): NodeLocation | undefined {
-    const location = this.greeted.get(nodeId);
+  announcedLocation(nodeId: NodeId, storedBootNumber = 0): NodeLocation | undefined {
+    const location = this.announced.get(nodeId);
     return location !== undefined && location.bootNumber >= storedBootNumber ? location : undefined;
   }
 
   /** The newest known location of each node. */
-  newest(): readonly NodeLocation[] {
-    const newest = new Map(this.reported);
-    for (const [nodeId, location] of this.greeted)
-      if (location.bootNumber >= (newest.get(nodeId)?.bootNumber ?? 0)) newest.set(nodeId, location);
-    return [...newest.values()];
+  latestLocations(): readonly NodeLocation[] {
+    const latestLocations = new Map(this.reported);
+    for (const [nodeId, location] of this.announced)
+      if (location.bootNumber >= (latestLocations.get(nodeId)?.bootNumber ?? 0))
+        latestLocations.set(nodeId, location);
+    return [...latestLocations.values()];
   }
 
   /** The addresses to dial for a node, the most likely first. `stored` is its address in the topology. */
   candidates(nodeId: NodeId, stored: PeerAddress | undefined): readonly PeerAddress[] {
     const storedBootNumber = stored?.boot?.number ?? 0;
-    const greeted = this.greeting(nodeId, storedBootNumber);
-    const bootNumber = greeted?.bootNumber ?? storedBootNumber;
+    const announced = this.announcedLocation(nodeId, storedBootNumber);
+    const bootNumber = announced?.bootNumber ?? storedBootNumber;
     const reported = this.reported.get(nodeId);
     const all: PeerAddress[] = [];
     const add = (address: PeerAddress): void => {
       if (!all.some((other) => isSameAddress(other, address))) all.push(address);
     };
-    if (reported !== undefined && reported.bootNumber > bootNumber) add(peerAddress(reported));
-    if (greeted !== undefined) add(peerAddress(greeted));
+    if (reported !== undefined && reported.bootNumber > bootNumber) add(toPeerAddress(reported));
+    if (announced !== undefined) add(toPeerAddress(announced));
     if (stored !== undefined && storedBootNumber === bootNumber) add(stored);
     return all;
   }
@@ -80,16 +81,16 @@ export class AddressBook {
   }
 }
 
-export function isSameAddress(one: PeerAddress, other: PeerAddress): boolean {
-  return one.host === other.host && one.port === other.port;
+export function isSameAddress(a: PeerAddress, b: PeerAddress): boolean {
+  return a.host === b.host && a.port === b.port;
 }
 
 /** Whether a location that came over the network can be dialed. */
 export function isValidLocation({ host, peerPort, managerPort }: NodeLocation): boolean {
   const isPort = (port: number): boolean => Number.isInteger(port) && port > 0 && port <= 65535;
-  return HOST.test(host) && isPort(peerPort) && (managerPort === 0 || isPort(managerPort));
+  return HOST_PATTERN.test(host) && isPort(peerPort) && (managerPort === 0 || isPort(managerPort));
 }
 
-function peerAddress({ nodeId, host, peerPort }: NodeLocation): PeerAddress {
+function toPeerAddress({ nodeId, host, peerPort }: NodeLocation): PeerAddress {
   return { nodeId, host, port: peerPort };
 }

@@ -12,50 +12,56 @@
 import type { Socket } from 'node:net';
 import { Client, type ClientDuplexStream, type ServiceError, status } from '@grpc/grpc-js';
 import type { Env, Timer } from '../../runtime/env.js';
-import { grpcTarget, type HostNames, hostNameIn } from '../grpc/dns-cache.js';
+import { type DnsCache, extractHostName, grpcTarget } from '../grpc/dns-cache.js';
 import { withoutAddressAsServerName } from '../grpc/server-name.js';
 import { tapSocket } from '../grpc/socket-tap.js';
 import { hostPort, type Security } from '../security/credentials.js';
 import { isSameAddress } from './address-book.js';
 import { type Frames, type PeerMethodName, peerMethods } from './frames.js';
-import { type ConnectionId, checkAnswer, type Hello, type PeerIdentity, writeHello } from './handshake.js';
+import {
+  type ConnectionId,
+  type Hello,
+  type PeerIdentity,
+  validateHelloReply,
+  writeHello,
+} from './handshake.js';
 import type { KnownBoots } from './known-boots.js';
 import { channelOptions, type TransportLimits } from './limits.js';
 import { parseRunMark, type RunMarks } from './run-marks.js';
-import { type LaneFigures, LaneWriter } from './stream-writer.js';
-import type { DialledLane, Lane, PeerAddress, TransportHandlers } from './transport.js';
+import { type StreamStats, StreamWriter } from './stream-writer.js';
+import type { DialedStreamKind, PeerAddress, StreamKind, TransportHandlers } from './transport.js';
 
-export interface DialledPeerOptions {
+export interface DialedPeerOptions {
   readonly env: Env;
   readonly identity: PeerIdentity;
   readonly security: Security;
   readonly limits: TransportLimits;
   readonly boots: KnownBoots;
-  readonly hostNames: Pick<HostNames, 'resolve'>;
+  readonly hostNames: Pick<DnsCache, 'resolve'>;
   readonly runMarks: RunMarks | undefined;
   /** Called with the peer's Hello when the connection is up. */
-  readonly greeted: (hello: Hello) => void;
+  readonly onHello: (hello: Hello) => void;
   /** Called when the peer knows a later start of this node: the process runs on an older copy of the node's folder. */
-  readonly outdated: (why: string) => void;
+  readonly onOutdated: (reason: string) => void;
   /** Hands out the id of the next connection. */
-  readonly nextConnection: () => ConnectionId;
+  readonly nextConnectionId: () => ConnectionId;
   readonly handlers: () => TransportHandlers;
-  readonly figures: LaneFigures;
+  readonly stats: StreamStats;
 }
 
-export class DialledPeer {
+export class DialedPeer {
   /** The address of the current or next attempt. */
   private address: PeerAddress;
   private candidates: readonly PeerAddress[];
-  private readonly options: DialledPeerOptions;
+  private readonly options: DialedPeerOptions;
   private connection: Connection | undefined;
-  private retry: Timer | undefined;
+  private retryTimer: Timer | undefined;
   private failures = 0;
   private lastFailure = '';
   private closed = false;
 
   /** `candidates` must not be empty. */
-  constructor(options: DialledPeerOptions, candidates: readonly PeerAddress[]) {
+  constructor(options: DialedPeerOptions, candidates: readonly PeerAddress[]) {
     this.options = options;
     this.candidates = candidates;
     this.address = candidates[0]!;
@@ -67,7 +73,7 @@ export class DialledPeer {
   }
 
   /** Adopts new candidates if the current attempt or connection can continue. Returns false if the peer has to be dialed again. */
-  adopt(candidates: readonly PeerAddress[]): boolean {
+  updateCandidates(candidates: readonly PeerAddress[]): boolean {
     const isKnown = (address: PeerAddress): boolean =>
       this.candidates.some((known) => isSameAddress(known, address));
     if (!candidates.some((address) => isSameAddress(address, this.address))) return false;
@@ -76,18 +82,18 @@ export class DialledPeer {
     return true;
   }
 
-  send(lane: DialledLane, message: Buffer): boolean {
-    return this.connection?.send(lane, message) ?? false;
+  send(streamKind: DialedStreamKind, message: Buffer): boolean {
+    return this.connection?.send(streamKind, message) ?? false;
   }
 
-  unsentBytes(lane: DialledLane): number {
-    return this.connection?.unsentBytes(lane) ?? 0;
+  unsentBytes(streamKind: DialedStreamKind): number {
+    return this.connection?.unsentBytes(streamKind) ?? 0;
   }
 
   /** Ends the connection, with its onDown if it was up. */
   close(): void {
     if (this.closed) return;
-    this.retry?.cancel();
+    this.retryTimer?.cancel();
     const { connection } = this;
     this.closed = true;
     this.connection = undefined;
@@ -95,47 +101,47 @@ export class DialledPeer {
   }
 
   private dial(): void {
-    const name = hostNameIn(this.at);
+    const name = extractHostName(this.at);
     if (name === undefined) return this.connect();
     this.options.hostNames.resolve(name).then(
       () => this.connect(),
-      (why: Error) => this.failed(false, `cannot resolve ${name}: ${why.message}`),
+      (error: Error) => this.failed(false, `cannot resolve ${name}: ${error.message}`),
     );
   }
 
   private connect(): void {
     if (this.closed) return;
     const connection: Connection = new Connection(this.options, this.address, {
-      onUp: (hello) => this.up(hello),
-      onEnd: (wasUp, why) => this.ended(connection, wasUp, why),
+      onUp: (hello) => this.handleUp(hello),
+      onEnd: (wasUp, reason) => this.handleEnd(connection, wasUp, reason),
     });
     this.connection = connection;
   }
 
-  private up(hello: Hello): void {
+  private handleUp(hello: Hello): void {
     this.failures = 0;
     this.lastFailure = '';
     this.options.env.log.info('peer is up', { peer: this.address.nodeId, at: this.at });
     this.options.handlers().onUp(this.address.nodeId);
-    this.options.greeted(hello);
+    this.options.onHello(hello);
   }
 
-  private ended(connection: Connection, wasUp: boolean, why: string): void {
+  private handleEnd(connection: Connection, wasUp: boolean, reason: string): void {
     if (connection !== this.connection) return;
     this.connection = undefined;
-    this.failed(wasUp, why);
+    this.failed(wasUp, reason);
   }
 
-  private failed(wasUp: boolean, why: string): void {
+  private failed(wasUp: boolean, reason: string): void {
     if (this.closed) return;
     const position = this.candidates.findIndex((address) => isSameAddress(address, this.address));
     // Logged once for each reason: a peer that stays away is dialled once a second, for ever.
-    if (wasUp || (position === 0 && why !== this.lastFailure)) {
-      this.options.env.log.warn('peer is down', { peer: this.address.nodeId, at: this.at, why });
+    if (wasUp || (position === 0 && reason !== this.lastFailure)) {
+      this.options.env.log.warn('peer is down', { peer: this.address.nodeId, at: this.at, why: reason });
     }
-    if (position === 0) this.lastFailure = why;
+    if (position === 0) this.lastFailure = reason;
     this.address = this.candidates[wasUp ? 0 : (position + 1) % this.candidates.length]!;
-    this.retry = this.options.env.after(this.nextDelayMs(), () => this.dial());
+    this.retryTimer = this.options.env.after(this.nextDelayMs(), () => this.dial());
     if (wasUp) this.options.handlers().onDown(this.address.nodeId);
   }
 
@@ -156,7 +162,7 @@ export class DialledPeer {
 interface ConnectionEvents {
   onUp(hello: Hello): void;
   /** Called once. `wasUp`: onUp has run before. */
-  onEnd(wasUp: boolean, why: string): void;
+  onEnd(wasUp: boolean, reason: string): void;
 }
 
 type PeerStream = ClientDuplexStream<Frames, Frames>;
@@ -170,33 +176,33 @@ interface Channel {
 
 /** One attempt and, if it succeeds, one connection. It is never used again. */
 class Connection {
-  private readonly options: DialledPeerOptions;
+  private readonly options: DialedPeerOptions;
   private readonly address: PeerAddress;
   private readonly events: ConnectionEvents;
   private readonly channels: readonly Channel[];
-  private readonly lanes: Readonly<Record<DialledLane, LaneWriter>>;
+  private readonly writers: Readonly<Record<DialedStreamKind, StreamWriter>>;
   private readonly deadline: Timer;
-  private answersMissing: number;
+  private pendingHandshakes: number;
   private state: 'connecting' | 'up' | 'ended' = 'connecting';
 
-  constructor(options: DialledPeerOptions, address: PeerAddress, events: ConnectionEvents) {
+  constructor(options: DialedPeerOptions, address: PeerAddress, events: ConnectionEvents) {
     this.options = options;
     this.address = address;
     this.events = events;
-    const id = options.nextConnection();
+    const id = options.nextConnectionId();
     const control = this.openChannel();
     const bulk = this.openChannel();
     this.channels = [control, bulk];
-    const controlStream = this.open(control, 'Control', id);
-    const syncStream = this.open(bulk, 'BinlogSync', id, 'ack');
-    const forwardStream = this.open(bulk, 'Forward', id, 'reply');
-    const snapshotStream = this.open(bulk, 'Snapshot', id, 'snapshotAck');
-    this.answersMissing = control.streams.length + bulk.streams.length;
-    this.lanes = {
-      control: this.lane('control', controlStream),
-      sync: this.lane('sync', syncStream),
-      request: this.lane('request', forwardStream),
-      snapshot: this.lane('snapshot', snapshotStream),
+    const controlStream = this.openStream(control, 'Control', id);
+    const syncStream = this.openStream(bulk, 'BinlogSync', id, 'ack');
+    const forwardStream = this.openStream(bulk, 'Forward', id, 'reply');
+    const snapshotStream = this.openStream(bulk, 'Snapshot', id, 'snapshotAck');
+    this.pendingHandshakes = control.streams.length + bulk.streams.length;
+    this.writers = {
+      control: this.createWriter('control', controlStream),
+      sync: this.createWriter('sync', syncStream),
+      request: this.createWriter('request', forwardStream),
+      snapshot: this.createWriter('snapshot', snapshotStream),
     };
     this.deadline = options.env.after(options.limits.connectTimeoutMs, () => this.fail('no answer in time'));
   }
@@ -205,20 +211,20 @@ class Connection {
     return this.state === 'up';
   }
 
-  send(lane: DialledLane, message: Buffer): boolean {
+  send(streamKind: DialedStreamKind, message: Buffer): boolean {
     if (this.state !== 'up') return false;
-    if (this.lanes[lane].send(message)) return true;
+    if (this.writers[streamKind].send(message)) return true;
     // Messages on the control lane are never dropped from a live connection: if the lane is full, the connection is ended.
     // The lane takes nothing more from here on, so that no later message follows the gap.
-    if (lane === 'control') {
-      this.lanes.control.close();
+    if (streamKind === 'control') {
+      this.writers.control.close();
       this.options.env.defer(() => this.fail('control lane is full'));
     }
     return false;
   }
 
-  unsentBytes(lane: DialledLane): number {
-    return this.lanes[lane].unsentBytes;
+  unsentBytes(streamKind: DialedStreamKind): number {
+    return this.writers[streamKind].unsentBytes;
   }
 
   /** Ends the connection without calling handlers. Returns whether it was up. */
@@ -227,15 +233,15 @@ class Connection {
     if (this.state === 'ended') return false;
     this.state = 'ended';
     this.deadline.cancel();
-    for (const lane of Object.values(this.lanes)) lane.close();
-    for (const channel of this.channels) endChannel(channel);
+    for (const writer of Object.values(this.writers)) writer.close();
+    for (const channel of this.channels) destroyChannel(channel);
     return wasUp;
   }
 
-  private fail(why: string): void {
+  private fail(reason: string): void {
     if (this.state === 'ended') return;
     const wasUp = this.end();
-    this.events.onEnd(wasUp, why);
+    this.events.onEnd(wasUp, reason);
   }
 
   private openChannel(): Channel {
@@ -254,7 +260,12 @@ class Connection {
     return { client, sockets, streams: [] };
   }
 
-  private open(channel: Channel, name: PeerMethodName, id: ConnectionId, answers?: Lane): PeerStream {
+  private openStream(
+    channel: Channel,
+    name: PeerMethodName,
+    id: ConnectionId,
+    responseKind?: StreamKind,
+  ): PeerStream {
     const { identity, security, boots, runMarks } = this.options;
     const { nodeId } = this.address;
     const { path, requestSerialize, responseDeserialize } = peerMethods[name];
@@ -262,61 +273,67 @@ class Connection {
     const stream = channel.client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, hello);
     channel.streams.push(stream);
     stream.on('metadata', (metadata) => {
-      const answer = checkAnswer(metadata, identity, nodeId, boots);
-      if (typeof answer === 'string') this.fail(answer);
-      else this.answered(answer);
+      const helloOrError = validateHelloReply(metadata, identity, nodeId, boots);
+      if (typeof helloOrError === 'string') this.fail(helloOrError);
+      else this.handleHandshakeReply(helloOrError);
     });
-    stream.on('data', (frames: Frames) => this.received(frames, answers));
+    stream.on('data', (frames: Frames) => this.onFrames(frames, responseKind));
     stream.on('error', (error: ServiceError) => {
-      if (error.code === status.DATA_LOSS) this.options.outdated(reasonOf(error));
-      this.fail(reasonOf(error));
+      if (error.code === status.DATA_LOSS) this.options.onOutdated(describeError(error));
+      this.fail(describeError(error));
     });
     stream.on('end', () => this.fail('ended by the peer'));
     return stream;
   }
 
-  private lane(lane: DialledLane, sink: PeerStream): LaneWriter {
-    const { env, limits, figures } = this.options;
+  private createWriter(streamKind: DialedStreamKind, sink: PeerStream): StreamWriter {
+    const { env, limits, stats } = this.options;
     const { messageBytesMax, unsentBytesMax } = limits;
     // Clients' requests come one by one, so they are batched over a turn of the event loop. What slots send is batched already.
-    const gather = lane === 'request' ? (run: () => void) => env.defer(run) : queueMicrotask;
-    return new LaneWriter({ gather, sink, messageBytesMax, unsentBytesMax: unsentBytesMax[lane], figures });
+    const scheduleFlush = streamKind === 'request' ? (run: () => void) => env.defer(run) : queueMicrotask;
+    return new StreamWriter({
+      scheduleFlush,
+      sink,
+      messageBytesMax,
+      unsentBytesMax: unsentBytesMax[streamKind],
+      stats,
+    });
   }
 
-  private answered(hello: Hello): void {
-    if (this.state !== 'connecting' || --this.answersMissing > 0) return;
+  private handleHandshakeReply(hello: Hello): void {
+    if (this.state !== 'connecting' || --this.pendingHandshakes > 0) return;
     this.state = 'up';
     this.deadline.cancel();
     this.events.onUp(hello);
   }
 
-  private received(frames: Frames, lane: Lane | undefined): void {
-    if (lane === undefined) return this.receivedRunMarks(frames);
+  private onFrames(frames: Frames, streamKind: StreamKind | undefined): void {
+    if (streamKind === undefined) return this.onRunMarkFrames(frames);
     const handlers = this.options.handlers();
     for (const frame of frames) {
       // A handler may close the transport between two frames of one message.
       if (this.state !== 'up') return;
-      handlers.onMessage(this.address.nodeId, lane, frame);
+      handlers.onMessage(this.address.nodeId, streamKind, frame);
     }
   }
 
-  private receivedRunMarks(frames: Frames): void {
+  private onRunMarkFrames(frames: Frames): void {
     for (const frame of frames) {
       const mark = parseRunMark(frame.toString());
       if (mark !== undefined && this.state !== 'ended')
-        this.options.runMarks?.noteSeen(this.address.nodeId, mark);
+        this.options.runMarks?.recordSeen(this.address.nodeId, mark);
     }
   }
 }
 
 /** Ends the connection by destroying its socket (rpc/grpc/socket-tap.ts says why). Calls that have not reached one are cancelled. */
-function endChannel({ client, sockets, streams }: Channel): void {
+function destroyChannel({ client, sockets, streams }: Channel): void {
   for (const socket of sockets) socket.destroy();
   if (sockets.length === 0) for (const stream of streams) stream.cancel();
   client.close();
 }
 
 /** grpc-js adds the time of the failure; without it, equal reasons are equal and are logged once. */
-function reasonOf(error: ServiceError): string {
+function describeError(error: ServiceError): string {
   return (error.details || error.message).replace(/ \(\d{4}-\d\d-\d\dT[^)]*\)/g, '');
 }

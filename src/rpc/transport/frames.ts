@@ -37,7 +37,7 @@ export function decodeFrameList(message: Buffer): Buffer[] {
   const cursor: Cursor = { message, at: 0 };
   while (cursor.at < message.length) {
     const tag = readVarint(cursor);
-    if (tag === FRAMES_TAG) frames.push(take(cursor, readVarint(cursor)));
+    if (tag === FRAMES_TAG) frames.push(readBytes(cursor, readVarint(cursor)));
     else skipField(cursor, tag);
   }
   return frames;
@@ -48,7 +48,7 @@ interface Cursor {
   at: number;
 }
 
-function take(cursor: Cursor, length: number): Buffer {
+function readBytes(cursor: Cursor, length: number): Buffer {
   const end = cursor.at + length;
   if (end > cursor.message.length) throw new FormatError(`field of ${length} bytes runs past its message`);
   const bytes = cursor.message.subarray(cursor.at, end);
@@ -63,13 +63,13 @@ function skipField(cursor: Cursor, tag: number): void {
       readVarint(cursor);
       return;
     case 1:
-      take(cursor, 8);
+      readBytes(cursor, 8);
       return;
     case 2:
-      take(cursor, readVarint(cursor));
+      readBytes(cursor, readVarint(cursor));
       return;
     case 5:
-      take(cursor, 4);
+      readBytes(cursor, 4);
       return;
     default:
       throw new FormatError(`wire type ${tag % 8}`);
@@ -92,12 +92,12 @@ function readVarint(cursor: Cursor): number {
 
 function writeVarint(out: Buffer, start: number, value: number): number {
   let at = start;
-  let rest = value;
-  while (rest >= 128) {
-    out[at++] = (rest & 127) | 128;
-    rest >>>= 7;
+  let remaining = value;
+  while (remaining >= 128) {
+    out[at++] = (remaining & 127) | 128;
+    remaining >>>= 7;
   }
-  out[at++] = rest;
+  out[at++] = remaining;
   return at;
 }
 
@@ -109,7 +109,7 @@ function varintBytes(value: number): number {
 export type PeerMethodName = 'Control' | 'BinlogSync' | 'Forward' | 'Snapshot';
 type PeerMethod = MethodDefinition<Frames, Frames>;
 
-function method(name: PeerMethodName): PeerMethod {
+function defineMethod(name: PeerMethodName): PeerMethod {
   return {
     path: `/talus.peer.v1.PeerService/${name}`,
     requestStream: true,
@@ -124,8 +124,8 @@ function method(name: PeerMethodName): PeerMethod {
 
 /** For `Server.addService` and `Client.makeBidiStreamRequest` alike. */
 export const peerMethods: Readonly<Record<PeerMethodName, PeerMethod>> = {
-  Control: method('Control'),
-  BinlogSync: method('BinlogSync'),
-  Forward: method('Forward'),
-  Snapshot: method('Snapshot'),
+  Control: defineMethod('Control'),
+  BinlogSync: defineMethod('BinlogSync'),
+  Forward: defineMethod('Forward'),
+  Snapshot: defineMethod('Snapshot'),
 };

@@ -15,23 +15,23 @@
  * - A full control lane breaks the connection instead of dropping messages.
  */
 import type { Env } from '../../runtime/env.js';
-import { type HostNames, hostNames } from '../grpc/dns-cache.js';
+import { type DnsCache, dnsCache } from '../grpc/dns-cache.js';
 import type { Security } from '../security/credentials.js';
 import { AcceptedPeers, type PeerCall } from './accepted-peers.js';
 import { AddressBook } from './address-book.js';
-import { DialledPeer, type DialledPeerOptions } from './dialed-peer.js';
+import { DialedPeer, type DialedPeerOptions } from './dialed-peer.js';
 import type { PeerMethodName } from './frames.js';
 import type { ConnectionId, Hello, PeerIdentity } from './handshake.js';
 import { KnownBoots } from './known-boots.js';
 import { defaultLimits, type TransportLimits } from './limits.js';
 import type { RunMarks } from './run-marks.js';
-import type { LaneFigures } from './stream-writer.js';
+import type { StreamStats } from './stream-writer.js';
 import {
-  isAnswer,
-  type Lane,
+  isResponseStream,
   type NodeId,
   type PeerAddress,
   type PeerTransport,
+  type StreamKind,
   type TransportHandlers,
 } from './transport.js';
 
@@ -41,57 +41,57 @@ export interface GrpcTransportOptions {
   readonly security: Security;
   readonly limits?: Partial<TransportLimits>;
   /** Called when a peer proves that this node's data folder is an older copy: the node must stop. */
-  readonly outdated?: (why: string) => void;
-  readonly book?: AddressBook;
+  readonly onOutdated?: (reason: string) => void;
+  readonly addressBook?: AddressBook;
   readonly runMarks?: RunMarks;
-  readonly hostNames?: Pick<HostNames, 'resolve'>;
+  readonly hostNames?: Pick<DnsCache, 'resolve'>;
 }
 
 export class GrpcTransport implements PeerTransport {
   handlers: TransportHandlers = { onMessage: () => {}, onUp: () => {}, onDown: () => {} };
   readonly limits: TransportLimits;
-  readonly figures: LaneFigures = { messages: 0, frames: 0, bytes: 0 };
+  readonly stats: StreamStats = { messages: 0, frames: 0, bytes: 0 };
   private readonly options: GrpcTransportOptions;
-  private readonly dialled = new Map<NodeId, DialledPeer>();
-  private readonly accepted: AcceptedPeers;
+  private readonly dialedPeers = new Map<NodeId, DialedPeer>();
+  private readonly acceptedPeers: AcceptedPeers;
   /** A random name of this process, as later ones may have the same node id. */
-  private readonly boot: string;
-  private connections = 0;
-  private readonly boots = new KnownBoots((nodeId) => this.accepted.connectedBoot(nodeId));
-  private readonly book: AddressBook;
+  private readonly processToken: string;
+  private connectionCount = 0;
+  private readonly boots = new KnownBoots((nodeId) => this.acceptedPeers.connectedBoot(nodeId));
+  private readonly addressBook: AddressBook;
   /** The peers to dial, each with its address in the topology. */
-  private wanted = new Map<NodeId, PeerAddress | undefined>();
+  private desiredPeers = new Map<NodeId, PeerAddress | undefined>();
   private closed = false;
 
   constructor(options: GrpcTransportOptions) {
     const { env, identity, security, runMarks } = options;
     this.options = options;
-    this.book = options.book ?? new AddressBook();
-    this.book.onChange = (nodeId) => this.redial(nodeId);
-    if (runMarks !== undefined) runMarks.onAdvance = () => this.accepted.sendRunMark();
+    this.addressBook = options.addressBook ?? new AddressBook();
+    this.addressBook.onChange = (nodeId) => this.redial(nodeId);
+    if (runMarks !== undefined) runMarks.onAdvance = () => this.acceptedPeers.sendRunMark();
     this.limits = { ...defaultLimits, ...options.limits };
-    this.boot = `${env.random.u32().toString(16)}${env.random.u32().toString(16).padStart(8, '0')}`;
-    this.accepted = new AcceptedPeers({
+    this.processToken = `${env.random.u32().toString(16)}${env.random.u32().toString(16).padStart(8, '0')}`;
+    this.acceptedPeers = new AcceptedPeers({
       env,
       identity,
       security,
       limits: this.limits,
       boots: this.boots,
       runMarks,
-      greeted: (hello) => this.greeted(hello),
+      onHello: (hello) => this.onHello(hello),
       handlers: () => this.handlers,
-      figures: this.figures,
+      stats: this.stats,
     });
   }
 
-  send(to: NodeId, lane: Lane, message: Buffer): boolean {
-    if (isAnswer(lane)) return this.accepted.send(to, lane, message);
-    return this.dialled.get(to)?.send(lane, message) ?? false;
+  send(to: NodeId, streamKind: StreamKind, message: Buffer): boolean {
+    if (isResponseStream(streamKind)) return this.acceptedPeers.send(to, streamKind, message);
+    return this.dialedPeers.get(to)?.send(streamKind, message) ?? false;
   }
 
-  unsentBytes(to: NodeId, lane: Lane): number {
-    if (isAnswer(lane)) return this.accepted.unsentBytes(to, lane);
-    return this.dialled.get(to)?.unsentBytes(lane) ?? 0;
+  unsentBytes(to: NodeId, streamKind: StreamKind): number {
+    if (isResponseStream(streamKind)) return this.acceptedPeers.unsentBytes(to, streamKind);
+    return this.dialedPeers.get(to)?.unsentBytes(streamKind) ?? 0;
   }
 
   setPeers(
@@ -101,75 +101,78 @@ export class GrpcTransport implements PeerTransport {
   ): void {
     if (this.closed) return;
     this.boots.setRemoved(removed);
-    this.accepted.drop(removed);
-    for (const nodeId of removed) this.book.forget(nodeId);
-    this.wanted = new Map(members.map((nodeId) => [nodeId, undefined]));
-    for (const peer of peers) this.wanted.set(peer.nodeId, peer);
-    this.wanted.delete(this.options.identity.nodeId);
-    for (const [nodeId, stored] of this.wanted) this.boots.learn(nodeId, stored?.boot);
-    for (const nodeId of new Set([...this.dialled.keys(), ...this.wanted.keys()])) this.redial(nodeId);
+    this.acceptedPeers.disconnectRemoved(removed);
+    for (const nodeId of removed) this.addressBook.forget(nodeId);
+    this.desiredPeers = new Map(members.map((nodeId) => [nodeId, undefined]));
+    for (const peer of peers) this.desiredPeers.set(peer.nodeId, peer);
+    this.desiredPeers.delete(this.options.identity.nodeId);
+    for (const [nodeId, stored] of this.desiredPeers) this.boots.recordFromTopology(nodeId, stored?.boot);
+    for (const nodeId of new Set([...this.dialedPeers.keys(), ...this.desiredPeers.keys()]))
+      this.redial(nodeId);
   }
 
   /** Whether there is a connection to every peer. */
-  get areAllUp(): boolean {
-    return [...this.wanted.keys()].every((nodeId) => this.dialled.get(nodeId)?.isUp);
+  get areAllPeersUp(): boolean {
+    return [...this.desiredPeers.keys()].every((nodeId) => this.dialedPeers.get(nodeId)?.isUp);
   }
 
   /** `host:port` of each peer, as it is dialed now. */
-  get dialledAddresses(): readonly string[] {
-    return [...this.dialled.values()].map(({ at }) => at);
+  get dialedAddresses(): readonly string[] {
+    return [...this.dialedPeers.values()].map(({ at }) => at);
   }
 
   /** Called by the gRPC server for each call of the peer service. */
   accept(method: PeerMethodName, call: PeerCall): void {
-    this.accepted.accept(method, call);
+    this.acceptedPeers.accept(method, call);
   }
 
   async close(): Promise<void> {
     this.closed = true;
-    const peers = [...this.dialled.values()];
-    this.dialled.clear();
+    const peers = [...this.dialedPeers.values()];
+    this.dialedPeers.clear();
     for (const peer of peers) peer.close();
-    this.accepted.close();
+    this.acceptedPeers.close();
   }
 
-  private greeted({ nodeId, location, seen }: Hello): void {
-    if (seen !== undefined) this.options.runMarks?.checkOwn(nodeId, seen);
-    if (location !== undefined) this.book.noteGreeting(location);
+  private onHello({ nodeId, location, lastSeenRunMark }: Hello): void {
+    if (lastSeenRunMark !== undefined) this.options.runMarks?.checkOwn(nodeId, lastSeenRunMark);
+    if (location !== undefined) this.addressBook.recordAnnounced(location);
   }
 
   /** Brings the connection to a node in line with what is known of its address. */
   private redial(nodeId: NodeId): void {
     if (this.closed) return;
-    const candidates = this.wanted.has(nodeId) ? this.book.candidates(nodeId, this.wanted.get(nodeId)) : [];
-    const peer = this.dialled.get(nodeId);
-    if (peer?.adopt(candidates)) return;
-    this.dialled.delete(nodeId);
+    const candidates = this.desiredPeers.has(nodeId)
+      ? this.addressBook.candidates(nodeId, this.desiredPeers.get(nodeId))
+      : [];
+    const peer = this.dialedPeers.get(nodeId);
+    if (peer?.updateCandidates(candidates)) return;
+    this.dialedPeers.delete(nodeId);
     peer?.close();
-    if (candidates.length > 0) this.dialled.set(nodeId, this.dial(candidates));
+    if (candidates.length > 0) this.dialedPeers.set(nodeId, this.dial(candidates));
   }
 
-  private dial(candidates: readonly PeerAddress[]): DialledPeer {
+  private dial(candidates: readonly PeerAddress[]): DialedPeer {
     const { env, identity, security, runMarks } = this.options;
-    const options: DialledPeerOptions = {
+    const options: DialedPeerOptions = {
       env,
       identity,
       security,
       limits: this.limits,
       boots: this.boots,
-      hostNames: this.options.hostNames ?? hostNames,
+      hostNames: this.options.hostNames ?? dnsCache,
       runMarks,
-      greeted: (hello) => this.greeted(hello),
-      outdated: (why) => this.options.outdated?.(why),
-      nextConnection: () => this.nextConnection(),
+      onHello: (hello) => this.onHello(hello),
+      onOutdated: (reason) => this.options.onOutdated?.(reason),
+      nextConnectionId: () => this.nextConnectionId(),
       handlers: () => this.handlers,
-      figures: this.figures,
+      stats: this.stats,
     };
-    return new DialledPeer(options, candidates);
+    return new DialedPeer(options, candidates);
   }
 
-  private nextConnection(): ConnectionId {
-    this.connections++;
-    return { boot: this.boot, sequence: this.connections };
+  private nextConnectionId(): ConnectionId {
+    this.connectionCount++;
+    return { boot: this.processToken, sequence: this.connectionCount };
   }
 }

@@ -32,12 +32,12 @@ export interface ConnectionId {
 export interface Hello extends PeerIdentity {
   readonly connection: ConnectionId;
   /** The callee's last run mark that the caller has seen. */
-  readonly seen?: RunMark;
+  readonly lastSeenRunMark?: RunMark;
 }
 
-export type Refusal = Pick<StatusObject, 'code' | 'details'>;
+export type Rejection = Pick<StatusObject, 'code' | 'details'>;
 
-const KEYS = {
+const METADATA_KEYS = {
   protocol: 'talus-protocol',
   clusterId: 'talus-cluster-id',
   nodeId: 'talus-node-id',
@@ -57,57 +57,60 @@ export function writeHello(
   identity: PeerIdentity,
   connection: ConnectionId,
   to?: NodeId,
-  seen?: RunMark,
+  lastSeenRunMark?: RunMark,
 ): Metadata {
-  metadata.set(KEYS.protocol, String(PEER_PROTOCOL_VERSION));
-  metadata.set(KEYS.clusterId, identity.clusterId);
-  metadata.set(KEYS.nodeId, String(identity.nodeId));
-  metadata.set(KEYS.connection, `${connection.boot}.${connection.sequence}`);
+  metadata.set(METADATA_KEYS.protocol, String(PEER_PROTOCOL_VERSION));
+  metadata.set(METADATA_KEYS.clusterId, identity.clusterId);
+  metadata.set(METADATA_KEYS.nodeId, String(identity.nodeId));
+  metadata.set(METADATA_KEYS.connection, `${connection.boot}.${connection.sequence}`);
   const { boot, location } = identity;
-  if (boot !== undefined) metadata.set(KEYS.boot, `${boot.number}.${boot.id}`);
-  if (to !== undefined) metadata.set(KEYS.to, String(to));
+  if (boot !== undefined) metadata.set(METADATA_KEYS.boot, `${boot.number}.${boot.id}`);
+  if (to !== undefined) metadata.set(METADATA_KEYS.to, String(to));
   // Headers are ASCII. A node with another host name is found through the topology only.
   if (location !== undefined && /^[!-~]+$/.test(location.host))
-    metadata.set(KEYS.location, `${location.host} ${location.peerPort} ${location.managerPort}`);
-  if (seen !== undefined) metadata.set(KEYS.seen, formatRunMark(seen));
+    metadata.set(METADATA_KEYS.location, `${location.host} ${location.peerPort} ${location.managerPort}`);
+  if (lastSeenRunMark !== undefined) metadata.set(METADATA_KEYS.seen, formatRunMark(lastSeenRunMark));
   return metadata;
 }
 
 /** The metadata of the answer. It repeats the caller's connection id. */
-export function answerHello(identity: PeerIdentity, hello: Hello): Metadata {
+export function createHelloReply(identity: PeerIdentity, hello: Hello): Metadata {
   return writeHello(new Metadata(), identity, hello.connection);
 }
 
 /** The caller's Hello, or why it is refused. The token is checked first: without it a caller learns nothing else. */
-export function checkCaller(
+export function validateCallerHello(
   metadata: Metadata,
   identity: PeerIdentity,
   security: Security,
   boots?: KnownBoots,
 ):
   | { readonly kind: 'hello'; readonly hello: Hello }
-  | { readonly kind: 'refused'; readonly refusal: Refusal } {
-  if (!security.admits(metadata)) {
+  | { readonly kind: 'refused'; readonly rejection: Rejection } {
+  if (!security.isAuthorized(metadata)) {
     return {
       kind: 'refused',
-      refusal: { code: status.UNAUTHENTICATED, details: 'wrong or missing cluster token' },
+      rejection: { code: status.UNAUTHENTICATED, details: 'wrong or missing cluster token' },
     };
   }
   const hello = readHello(metadata, identity);
   if (typeof hello === 'string') return preconditionFailed(hello);
   if (hello.nodeId === identity.nodeId) return preconditionFailed(`node ${hello.nodeId} is myself`);
   // Refuse a call that is meant for another node: it would replace the caller's live connection here. Earlier versions send no `to`.
-  const to = textOf(metadata, KEYS.to);
-  if (to !== '' && to !== String(identity.nodeId)) return preconditionFailed(otherNode(identity.nodeId, to));
-  const rival = boots?.rivalOf(hello.nodeId, hello.boot);
-  if (rival !== undefined) return { kind: 'refused', refusal: { code: status.UNAVAILABLE, details: rival } };
-  const older = boots?.refusalOf(hello.nodeId, hello.boot);
-  if (older !== undefined) return { kind: 'refused', refusal: { code: status.DATA_LOSS, details: older } };
+  const to = metadataText(metadata, METADATA_KEYS.to);
+  if (to !== '' && to !== String(identity.nodeId))
+    return preconditionFailed(wrongNodeMessage(identity.nodeId, to));
+  const concurrentBootReason = boots?.checkConcurrentBoot(hello.nodeId, hello.boot);
+  if (concurrentBootReason !== undefined)
+    return { kind: 'refused', rejection: { code: status.UNAVAILABLE, details: concurrentBootReason } };
+  const staleBootReason = boots?.checkAndRecordBoot(hello.nodeId, hello.boot);
+  if (staleBootReason !== undefined)
+    return { kind: 'refused', rejection: { code: status.DATA_LOSS, details: staleBootReason } };
   return { kind: 'hello', hello };
 }
 
 /** The Hello in the answer to a call that meant `expected`, or what is wrong with it. */
-export function checkAnswer(
+export function validateHelloReply(
   metadata: Metadata,
   identity: PeerIdentity,
   expected: NodeId,
@@ -115,47 +118,52 @@ export function checkAnswer(
 ): Hello | string {
   const hello = readHello(metadata, identity);
   if (typeof hello === 'string') return hello;
-  if (hello.nodeId !== expected) return otherNode(hello.nodeId, expected);
-  return boots?.rivalOf(hello.nodeId, hello.boot) ?? boots?.refusalOf(hello.nodeId, hello.boot) ?? hello;
+  if (hello.nodeId !== expected) return wrongNodeMessage(hello.nodeId, expected);
+  return (
+    boots?.checkConcurrentBoot(hello.nodeId, hello.boot) ??
+    boots?.checkAndRecordBoot(hello.nodeId, hello.boot) ??
+    hello
+  );
 }
 
 function readHello(metadata: Metadata, identity: PeerIdentity): Hello | string {
-  const protocol = textOf(metadata, KEYS.protocol);
+  const protocol = metadataText(metadata, METADATA_KEYS.protocol);
   if (protocol !== String(PEER_PROTOCOL_VERSION)) {
     return `peer protocol ${protocol || 'unknown'}, want ${PEER_PROTOCOL_VERSION}`;
   }
-  const clusterId = textOf(metadata, KEYS.clusterId);
+  const clusterId = metadataText(metadata, METADATA_KEYS.clusterId);
   if (clusterId !== identity.clusterId)
     return `cluster ${clusterId || 'unknown'}, this is ${identity.clusterId}`;
-  const nodeId = Number(textOf(metadata, KEYS.nodeId));
-  const connection = /^([0-9a-f]{1,32})\.(\d{1,15})$/.exec(textOf(metadata, KEYS.connection));
+  const nodeId = Number(metadataText(metadata, METADATA_KEYS.nodeId));
+  const connection = /^([0-9a-f]{1,32})\.(\d{1,15})$/.exec(metadataText(metadata, METADATA_KEYS.connection));
   if (!Number.isSafeInteger(nodeId) || nodeId <= 0 || connection === null) return 'malformed hello';
-  const [, number, id] = /^(\d{1,15})\.([0-9a-f]{1,32})$/.exec(textOf(metadata, KEYS.boot)) ?? [];
+  const [, number, id] =
+    /^(\d{1,15})\.([0-9a-f]{1,32})$/.exec(metadataText(metadata, METADATA_KEYS.boot)) ?? [];
   const location = number === undefined ? undefined : readLocation(metadata, nodeId, Number(number));
-  const seen = parseRunMark(textOf(metadata, KEYS.seen));
+  const lastSeenRunMark = parseRunMark(metadataText(metadata, METADATA_KEYS.seen));
   return {
     ...{ clusterId, nodeId, connection: { boot: connection[1]!, sequence: Number(connection[2]) } },
     ...(number !== undefined && { boot: { number: Number(number), id: id! } }),
     ...(location && { location }),
-    ...(seen && { seen }),
+    ...(lastSeenRunMark && { lastSeenRunMark }),
   };
 }
 
 function readLocation(metadata: Metadata, nodeId: NodeId, bootNumber: number): NodeLocation | undefined {
-  const [host = '', peerPort, managerPort] = textOf(metadata, KEYS.location).split(' ');
+  const [host = '', peerPort, managerPort] = metadataText(metadata, METADATA_KEYS.location).split(' ');
   const location = { nodeId, bootNumber, host, peerPort: Number(peerPort), managerPort: Number(managerPort) };
   return isValidLocation(location) ? location : undefined;
 }
 
-function otherNode(here: NodeId, expected: NodeId | string): string {
-  return `node ${here} answers at the address of node ${expected}`;
+function wrongNodeMessage(actual: NodeId, expected: NodeId | string): string {
+  return `node ${actual} answers at the address of node ${expected}`;
 }
 
 function preconditionFailed(details: string) {
-  return { kind: 'refused', refusal: { code: status.FAILED_PRECONDITION, details } } as const;
+  return { kind: 'refused', rejection: { code: status.FAILED_PRECONDITION, details } } as const;
 }
 
-function textOf(metadata: Metadata, key: string): string {
+function metadataText(metadata: Metadata, key: string): string {
   const [value] = metadata.get(key);
   return typeof value === 'string' ? value : '';
 }

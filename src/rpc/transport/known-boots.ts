@@ -7,37 +7,37 @@ import type { Boot } from '../../cluster/topology.js';
 import type { NodeId } from './transport.js';
 
 export class KnownBoots {
-  private readonly newest = new Map<NodeId, Boot>();
+  private readonly latestBoots = new Map<NodeId, Boot>();
   private removed: ReadonlySet<NodeId> = new Set();
 
   /** `connectedBoot` returns the start of a node that has a live connection with this one. */
   constructor(private readonly connectedBoot: (nodeId: NodeId) => Boot | undefined) {}
 
   /** Why the peer can't connect yet; undefined if it can. After a restart the old connection ends within the keepalive timeout. */
-  rivalOf(nodeId: NodeId, boot: Boot | undefined): string | undefined {
+  checkConcurrentBoot(nodeId: NodeId, boot: Boot | undefined): string | undefined {
     const connected = this.connectedBoot(nodeId);
     // The placement manager has accepted a start that the topology names.
     if (
       boot === undefined ||
       connected === undefined ||
-      boot.number <= (this.newest.get(nodeId)?.number ?? 0)
+      boot.number <= (this.latestBoots.get(nodeId)?.number ?? 0)
     )
       return undefined;
     return `start ${connected.number} of node ${nodeId} is still connected, so its start ${boot.number} may be a clone`;
   }
 
   /** Why the peer is refused. Undefined if it is accepted, and its start is then remembered. A peer of an earlier version names no start. */
-  refusalOf(nodeId: NodeId, boot: Boot | undefined): string | undefined {
+  checkAndRecordBoot(nodeId: NodeId, boot: Boot | undefined): string | undefined {
     if (this.removed.has(nodeId)) return `node ${nodeId} was removed from the cluster`;
-    const seen = this.newest.get(nodeId);
+    const latest = this.latestBoots.get(nodeId);
     if (boot === undefined) return undefined;
-    if (seen === undefined || boot.number > seen.number) {
-      this.newest.set(nodeId, boot);
+    if (latest === undefined || boot.number > latest.number) {
+      this.latestBoots.set(nodeId, boot);
       return undefined;
     }
-    if (boot.number === seen.number && boot.id === seen.id) return undefined;
-    const what = boot.number < seen.number ? 'an older copy' : 'another copy';
-    return `node ${nodeId} speaks for ${what} of its data folder: start ${boot.number}, its start ${seen.number} is known here`;
+    if (boot.number === latest.number && boot.id === latest.id) return undefined;
+    const copyKind = boot.number < latest.number ? 'an older copy' : 'another copy';
+    return `node ${nodeId} speaks for ${copyKind} of its data folder: start ${boot.number}, its start ${latest.number} is known here`;
   }
 
   setRemoved(nodeIds: readonly NodeId[]): void {
@@ -45,13 +45,13 @@ export class KnownBoots {
   }
 
   /** Remembers a start that the topology names. */
-  learn(nodeId: NodeId, boot: Boot | undefined): void {
-    if (boot !== undefined && boot.number > (this.newest.get(nodeId)?.number ?? 0))
-      this.newest.set(nodeId, boot);
+  recordFromTopology(nodeId: NodeId, boot: Boot | undefined): void {
+    if (boot !== undefined && boot.number > (this.latestBoots.get(nodeId)?.number ?? 0))
+      this.latestBoots.set(nodeId, boot);
   }
 }
 
 /** The message for a process that was started from a copy of a running node's data directory. */
-export function cloneRejection(nodeId: NodeId, name: string, address: string): string {
+export function formatCloneRejection(nodeId: NodeId, name: string, address: string): string {
   return `node ${nodeId} (${name}) is already running at ${address}, and this data directory is a clone of its own. To add this machine, join with an empty data directory`;
 }

@@ -2,7 +2,7 @@
  * The transport's bounds and times, each by its name. Defaults suit a cluster in one building or one region.
  */
 import type { ChannelOptions } from '@grpc/grpc-js';
-import type { Lane } from './transport.js';
+import type { StreamKind } from './transport.js';
 
 export interface TransportLimits {
   /** Frames of one turn of the event loop share a gRPC message up to this; a larger frame travels alone. */
@@ -10,7 +10,7 @@ export interface TransportLimits {
   /** Largest message that gRPC accepts: a chunk of entries plus one entry with the largest value. */
   readonly receiveBytesMax: number;
   /** Most bytes in a lane that the connection has not taken. One frame is always admitted to an empty lane. */
-  readonly unsentBytesMax: Readonly<Record<Lane, number>>;
+  readonly unsentBytesMax: Readonly<Record<StreamKind, number>>;
   /** Share of the reply lane's bound for large answers; the rest is for small ones. */
   readonly replyBulkBytesMax: number;
   /** HTTP/2's window for a stream: bytes that the reader has not taken. 64 KiB, the default, stalls a link of 1 ms. */

@@ -19,7 +19,7 @@ export interface RunMarks {
   /** Set by the transport; called when `own` has changed. */
   onAdvance: () => void;
   lastSeen(peer: NodeId): RunMark | undefined;
-  noteSeen(peer: NodeId, mark: RunMark): void;
+  recordSeen(peer: NodeId, mark: RunMark): void;
   /** Called with the last mark of this node that `peer` has seen. */
   checkOwn(peer: NodeId, mark: RunMark): void;
 }

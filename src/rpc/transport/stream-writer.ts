@@ -17,37 +17,37 @@ export interface FrameSink {
 }
 
 /** Totals of what was given to the streams since the start, over all lanes of a node; for metrics. */
-export interface LaneFigures {
+export interface StreamStats {
   messages: number;
   frames: number;
   bytes: number;
 }
 
-export interface LaneWriterOptions {
+export interface StreamWriterOptions {
   /** Runs a callback soon, at the end of a callback or of a turn of the event loop, so that more frames can go along. */
-  readonly gather: (run: () => void) => void;
+  readonly scheduleFlush: (run: () => void) => void;
   readonly sink: FrameSink;
   readonly messageBytesMax: number;
   readonly unsentBytesMax: number;
   /** A smaller bound that applies to large frames, so that one client's bulk leaves room for other clients' small frames. */
   readonly bulkBytesMax?: number;
   /** Totals that this writer adds to. */
-  readonly figures: LaneFigures;
+  readonly stats: StreamStats;
 }
 
 /** Bytes that a queued frame counts for beyond its own, so that a flood of empty frames is bounded as well. */
-const FRAME_COST_BYTES = 64;
+const FRAME_OVERHEAD_BYTES = 64;
 const SMALL_FRAME_BYTES = 4096;
 
-export class LaneWriter {
-  private readonly options: LaneWriterOptions;
+export class StreamWriter {
+  private readonly options: StreamWriterOptions;
   private queue: Buffer[] = [];
-  private flushIsDue = false;
+  private isFlushScheduled = false;
   private inFlight = false;
   private closed = false;
   private unsent = 0;
 
-  constructor(options: LaneWriterOptions) {
+  constructor(options: StreamWriterOptions) {
     this.options = options;
   }
 
@@ -61,15 +61,15 @@ export class LaneWriter {
    */
   send(frame: Buffer): boolean {
     if (this.closed) return false;
-    const cost = frame.length + FRAME_COST_BYTES;
+    const cost = frame.length + FRAME_OVERHEAD_BYTES;
     const { unsentBytesMax, bulkBytesMax = unsentBytesMax } = this.options;
-    const boundBytes = frame.length > SMALL_FRAME_BYTES ? bulkBytesMax : unsentBytesMax;
-    if (this.unsent > 0 && this.unsent + cost > boundBytes) return false;
+    const limitBytes = frame.length > SMALL_FRAME_BYTES ? bulkBytesMax : unsentBytesMax;
+    if (this.unsent > 0 && this.unsent + cost > limitBytes) return false;
     this.queue.push(frame);
     this.unsent += cost;
-    if (!this.inFlight && !this.flushIsDue) {
-      this.flushIsDue = true;
-      this.options.gather(this.flush);
+    if (!this.inFlight && !this.isFlushScheduled) {
+      this.isFlushScheduled = true;
+      this.options.scheduleFlush(this.flush);
     }
     return true;
   }
@@ -81,7 +81,7 @@ export class LaneWriter {
   }
 
   private readonly flush = (): void => {
-    this.flushIsDue = false;
+    this.isFlushScheduled = false;
     if (this.closed || this.inFlight || this.queue.length === 0) return;
     const { frames, cost } = this.takeMessage();
     this.inFlight = true;
@@ -96,10 +96,10 @@ export class LaneWriter {
   };
 
   private count(frames: number, cost: number): void {
-    const { figures } = this.options;
-    figures.messages += 1;
-    figures.frames += frames;
-    figures.bytes += cost - frames * FRAME_COST_BYTES;
+    const { stats } = this.options;
+    stats.messages += 1;
+    stats.frames += frames;
+    stats.bytes += cost - frames * FRAME_OVERHEAD_BYTES;
   }
 
   /** The oldest frames up to the bound, at least one. */
@@ -113,6 +113,6 @@ export class LaneWriter {
       count++;
     }
     const frames = this.queue.splice(0, count);
-    return { frames, cost: bytes + count * FRAME_COST_BYTES };
+    return { frames, cost: bytes + count * FRAME_OVERHEAD_BYTES };
   }
 }

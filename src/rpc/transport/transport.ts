@@ -17,20 +17,20 @@
 import type { Boot } from '../../cluster/topology.js';
 
 export type NodeId = number;
-export type Lane = 'control' | 'sync' | 'ack' | 'request' | 'reply' | 'snapshot' | 'snapshotAck';
+export type StreamKind = 'control' | 'sync' | 'ack' | 'request' | 'reply' | 'snapshot' | 'snapshotAck';
 /** Lanes for answers, on the streams that the peer dialled. */
-export type AnswerLane = 'ack' | 'reply' | 'snapshotAck';
-export type DialledLane = Exclude<Lane, AnswerLane>;
+export type ResponseStreamKind = 'ack' | 'reply' | 'snapshotAck';
+export type DialedStreamKind = Exclude<StreamKind, ResponseStreamKind>;
 
-export function isAnswer(lane: Lane): lane is AnswerLane {
-  return lane === 'ack' || lane === 'reply' || lane === 'snapshotAck';
+export function isResponseStream(streamKind: StreamKind): streamKind is ResponseStreamKind {
+  return streamKind === 'ack' || streamKind === 'reply' || streamKind === 'snapshotAck';
 }
 
 export interface PeerTransport {
   /** False when the message was dropped at once: no connection, or the lane is full. */
-  send(to: NodeId, lane: Lane, message: Buffer): boolean;
+  send(to: NodeId, streamKind: StreamKind, message: Buffer): boolean;
   /** Bytes queued in a lane to this peer that the connection has not taken yet. */
-  unsentBytes(to: NodeId, lane: Lane): number;
+  unsentBytes(to: NodeId, streamKind: StreamKind): number;
   /**
    * Sets the peers to keep connections with; others are closed. Replaces the former list. Messages of `removed` nodes are refused.
    * `members` may name further nodes, whose addresses are unknown: they are dialed once they have announced one.
@@ -50,7 +50,7 @@ export interface PeerAddress {
 }
 
 export interface TransportHandlers {
-  onMessage(from: NodeId, lane: Lane, message: Buffer): void;
+  onMessage(from: NodeId, streamKind: StreamKind, message: Buffer): void;
   /** The streams to `peer` are open: requests may be sent. */
   onUp(peer: NodeId): void;
   /**

@@ -3,18 +3,18 @@
  *
  * It doesn't recurse, as encoding. A text ends at a zero byte, behind it or in it.
  */
-import type { Host } from '../lua-host.js';
+import type { LuaHost } from '../lua-host.js';
 import type { LuaState } from '../vm/lua-vm.js';
 import type { JsonSettings } from './json-settings.js';
 import { scanNumber } from './numbers.js';
-import { Output } from './output-buffer.js';
+import { OutputBuffer } from './output-buffer.js';
 
 /** A token's name, or the error in the text there. No rule expects an error, so it ends up in the message. */
 type Token = string;
 
 const codeOf = (character: string): number => character.charCodeAt(0);
 
-const SINGLE: Readonly<Record<number, Token>> = {
+const SINGLE_CHARACTER_TOKENS: Readonly<Record<number, Token>> = {
   0: 'T_END',
   [codeOf('{')]: 'T_OBJ_BEGIN',
   [codeOf('}')]: 'T_OBJ_END',
@@ -25,7 +25,7 @@ const SINGLE: Readonly<Record<number, Token>> = {
 };
 
 /** Decodes the text at index 1 of Lua's stack, and leaves the value on top. */
-export function decodeJson(host: Host, state: LuaState, settings: JsonSettings): void {
+export function decodeJson(host: LuaHost, state: LuaState, settings: JsonSettings): void {
   const { vm } = host;
   vm.lua.luaL_checklstring(state, 1, 0);
   const from = vm.textAt(state, 1);
@@ -33,10 +33,10 @@ export function decodeJson(host: Host, state: LuaState, settings: JsonSettings):
   if (length >= 2 && (vm.memory[from] === 0 || vm.memory[from + 1] === 0))
     vm.fail(state, 'JSON parser does not support UTF-16 or UTF-32');
   vm.charge(length * 2);
-  new Decoder(host, state, settings, from).all();
+  new Decoder(host, state, settings, from).decode();
 }
 
-const unescaped = new Output();
+const unescaped = new OutputBuffer();
 
 class Decoder {
   private at: number;
@@ -48,10 +48,10 @@ class Decoder {
   private textTo = 0;
   private hasEscapes = false;
   /** Items of each open array so far; -1: an object. */
-  private readonly open: number[] = [];
+  private readonly openContainers: number[] = [];
 
   constructor(
-    private readonly host: Host,
+    private readonly host: LuaHost,
     private readonly state: LuaState,
     private readonly settings: JsonSettings,
     private readonly from: number,
@@ -60,35 +60,35 @@ class Decoder {
     this.tokenAt = from;
   }
 
-  all(): void {
-    this.value(this.token());
-    while (this.open.length > 0) this.continue();
+  decode(): void {
+    this.parseValue(this.token());
+    while (this.openContainers.length > 0) this.continueContainer();
     this.expect('T_END', 'the end');
   }
 
   /** Goes on behind a value of the innermost table, which is on top of the stack. */
-  private continue(): void {
-    const { open, state } = this;
+  private continueContainer(): void {
+    const { openContainers, state } = this;
     const { lua } = this.host.vm;
-    const innermost = open.length - 1;
-    const items = open[innermost]!;
+    const innermost = openContainers.length - 1;
+    const items = openContainers[innermost]!;
     if (items >= 0) {
       lua.lua_rawseti(state, -2, items + 1);
-      open[innermost] = items + 1;
+      openContainers[innermost] = items + 1;
     } else {
       lua.lua_rawset(state, -3);
     }
     const token = this.token();
-    if (token === (items >= 0 ? 'T_ARR_END' : 'T_OBJ_END')) open.pop();
+    if (token === (items >= 0 ? 'T_ARR_END' : 'T_OBJ_END')) openContainers.pop();
     else if (token !== 'T_COMMA')
-      this.refuse(items >= 0 ? 'comma or array end' : 'comma or object end', token);
-    else this.value(items >= 0 ? this.token() : this.key(this.token()));
+      this.failUnexpected(items >= 0 ? 'comma or array end' : 'comma or object end', token);
+    else this.parseValue(items >= 0 ? this.token() : this.parseKey(this.token()));
     // A table that has ended is itself a value of the one around it.
   }
 
   /** Pushes the key. Answers the token behind the colon. */
-  private key(token: Token): Token {
-    if (token !== 'T_STRING') this.refuse('object key string', token);
+  private parseKey(token: Token): Token {
+    if (token !== 'T_STRING') this.failUnexpected('object key string', token);
     this.pushText();
     this.expect('T_COLON', 'colon');
     return this.token();
@@ -96,11 +96,11 @@ class Decoder {
 
   private expect(token: Token, name: string): void {
     const found = this.token();
-    if (found !== token) this.refuse(name, found);
+    if (found !== token) this.failUnexpected(name, found);
   }
 
   /** Reads a value. It is then on top of the stack, and belongs to the innermost open table. */
-  private value(first: Token): void {
+  private parseValue(first: Token): void {
     let token = first;
     for (;;) {
       const { state } = this;
@@ -117,23 +117,23 @@ class Decoder {
         case 'T_ARR_BEGIN':
         case 'T_OBJ_BEGIN': {
           const isArray = token === 'T_ARR_BEGIN';
-          this.begin();
+          this.beginContainer();
           token = this.token();
           // An empty table is complete.
           if (token === (isArray ? 'T_ARR_END' : 'T_OBJ_END')) return;
-          this.open.push(isArray ? 0 : -1);
-          if (!isArray) token = this.key(token);
+          this.openContainers.push(isArray ? 0 : -1);
+          if (!isArray) token = this.parseKey(token);
           continue;
         }
         default:
-          this.refuse('value', token);
+          this.failUnexpected('value', token);
       }
     }
   }
 
-  private begin(): void {
+  private beginContainer(): void {
     const { vm } = this.host;
-    const depth = this.open.length + 1;
+    const depth = this.openContainers.length + 1;
     if (depth > this.settings.decodeDepthMax || vm.lua.lua_checkstack(this.state, 3) === 0) {
       const at = this.at - this.from;
       vm.fail(this.state, `Found too many nested data structures (${depth}) at character ${at}`);
@@ -147,64 +147,64 @@ class Decoder {
     while (byte === 0x20 || (byte >= 9 && byte <= 13 && byte !== 11 && byte !== 12))
       byte = memory[++this.at]!;
     this.tokenAt = this.at;
-    const single = SINGLE[byte];
+    const single = SINGLE_CHARACTER_TOKENS[byte];
     if (single !== undefined) {
       if (single !== 'T_END') this.at++;
       return single;
     }
-    if (byte === QUOTE) return this.scanText();
+    if (byte === QUOTE) return this.scanString();
     const isNumber = byte === 0x2d || (byte >= 0x30 && byte <= 0x39);
     if (isNumber) return this.scanNumber();
-    return this.scanWord(byte);
+    return this.scanKeyword(byte);
   }
 
   private scanNumber(): Token {
     const { memory } = this.host.vm;
     if (!this.settings.decodesInvalid && !STRICT_NUMBER.test(memory.toString('latin1', this.at, this.at + 4)))
       return 'invalid number';
-    const { value, end } = scanNumber(memory, this.at);
+    const { value: parsed, end } = scanNumber(memory, this.at);
     if (end === this.at) return 'invalid number';
-    this.number = value;
+    this.number = parsed;
     this.at = end;
     return 'T_NUMBER';
   }
 
-  private scanWord(byte: number): Token {
+  private scanKeyword(byte: number): Token {
     const text = this.host.vm.memory.toString('latin1', this.at, this.at + 5);
-    for (const [word, token, number] of WORDS) {
-      if (!text.startsWith(word)) continue;
-      this.at += word.length;
+    for (const [keyword, token, number] of KEYWORDS) {
+      if (!text.startsWith(keyword)) continue;
+      this.at += keyword.length;
       this.number = number;
       return token;
     }
-    const isOdd = this.settings.decodesInvalid && (byte === PLUS || /^(inf|nan)/i.test(text));
-    return isOdd ? this.scanNumber() : 'invalid token';
+    const isNonStandardNumber = this.settings.decodesInvalid && (byte === PLUS || /^(inf|nan)/i.test(text));
+    return isNonStandardNumber ? this.scanNumber() : 'invalid token';
   }
 
-  private scanText(): Token {
+  private scanString(): Token {
     const { vm } = this.host;
     this.at++;
     this.textFrom = this.at;
     this.hasEscapes = false;
     for (let byte = vm.memory[this.at]!; byte !== QUOTE; byte = vm.memory[this.at]!) {
-      const mistake = byte === BACKSLASH ? this.scanEscape() : undefined;
-      if (byte === 0 || mistake !== undefined) {
+      const error = byte === BACKSLASH ? this.scanEscape() : undefined;
+      if (byte === 0 || error !== undefined) {
         this.tokenAt = this.at;
-        return mistake ?? 'unexpected end of string';
+        return error ?? 'unexpected end of string';
       }
       if (byte !== BACKSLASH) this.at++;
     }
     this.textTo = this.at++;
-    if (this.hasEscapes) unescaped.copy(vm, this.textFrom, this.textTo);
+    if (this.hasEscapes) unescaped.copyFromVm(vm, this.textFrom, this.textTo);
     return 'T_STRING';
   }
 
   /** Reads an escape. Answers the error, if there is one. */
   private scanEscape(): string | undefined {
     const { vm } = this.host;
-    if (!this.hasEscapes) unescaped.begin();
+    if (!this.hasEscapes) unescaped.reset();
     this.hasEscapes = true;
-    unescaped.copy(vm, this.textFrom, this.at);
+    unescaped.copyFromVm(vm, this.textFrom, this.at);
     this.textFrom = this.at;
     const letter = vm.memory[this.at + 1]!;
     if (letter === LETTER_U) return this.scanUnicode();
@@ -221,10 +221,10 @@ class Decoder {
     const high = this.scanHex(this.at);
     const isPair = high >= 0xd800 && high < 0xdc00;
     const low = isPair ? this.scanHex(this.at + 6) : 0;
-    const isAlone = (high >= 0xdc00 && high < 0xe000) || (isPair && (low < 0xdc00 || low > 0xdfff));
-    if (high < 0 || isAlone) return 'invalid unicode escape code';
-    const point = isPair ? 0x10000 + (high - 0xd800) * 1024 + (low - 0xdc00) : high;
-    unescaped.text(Buffer.from(String.fromCodePoint(point)).toString('latin1'));
+    const isLoneSurrogate = (high >= 0xdc00 && high < 0xe000) || (isPair && (low < 0xdc00 || low > 0xdfff));
+    if (high < 0 || isLoneSurrogate) return 'invalid unicode escape code';
+    const codePoint = isPair ? 0x10000 + (high - 0xd800) * 1024 + (low - 0xdc00) : high;
+    unescaped.text(Buffer.from(String.fromCodePoint(codePoint)).toString('latin1'));
     this.at += isPair ? 12 : 6;
     this.textFrom = this.at;
     return undefined;
@@ -242,7 +242,7 @@ class Decoder {
     else vm.lua.lua_pushlstring(this.state, this.textFrom, this.textTo - this.textFrom);
   }
 
-  private refuse(expected: string, found: Token): never {
+  private failUnexpected(expected: string, found: Token): never {
     const at = this.tokenAt - this.from + 1;
     return this.host.vm.fail(this.state, `Expected ${expected} but found ${found} at character ${at}`);
   }
@@ -252,7 +252,7 @@ const QUOTE = 0x22;
 const PLUS = 0x2b;
 const BACKSLASH = 0x5c;
 const LETTER_U = 0x75;
-const WORDS = [
+const KEYWORDS = [
   ['true', 'T_BOOLEAN', 1],
   ['false', 'T_BOOLEAN', 0],
   ['null', 'T_NULL', 0],

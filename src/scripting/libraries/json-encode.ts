@@ -1,84 +1,84 @@
 /** cjson.encode, without recursion: a table that holds itself ends at the bound of nesting, not at that of the stack. */
-import type { Host } from '../lua-host.js';
+import type { LuaHost } from '../lua-host.js';
 import { type LuaState, TYPE } from '../vm/lua-vm.js';
 import type { JsonSettings } from './json-settings.js';
-import { printed } from './numbers.js';
-import { Output } from './output-buffer.js';
+import { formatNumber } from './numbers.js';
+import { OutputBuffer } from './output-buffer.js';
 
-const out = new Output();
+const out = new OutputBuffer();
 
 /** A table that is being written; it lies on Lua's stack, an object's current key above it. */
-interface Open {
+interface OpenTable {
   /** Items of an array; -1: an object. */
   readonly length: number;
   written: number;
 }
 
 /** Encodes the value on top of Lua's stack, which stays there. */
-export function encodeJson(host: Host, state: LuaState, settings: JsonSettings): Buffer {
-  out.begin();
+export function encodeJson(host: LuaHost, state: LuaState, settings: JsonSettings): Buffer {
+  out.reset();
   const encoder = new Encoder(host, state, settings);
   encoder.value();
   return out.bytes;
 }
 
 class Encoder {
-  private readonly open: Open[] = [];
+  private readonly openTables: OpenTable[] = [];
 
   constructor(
-    private readonly host: Host,
+    private readonly host: LuaHost,
     private readonly state: LuaState,
     private readonly settings: JsonSettings,
   ) {}
 
   value(): void {
-    this.one();
-    while (this.open.length > 0) {
-      if (this.next()) this.one();
-      else this.close();
+    this.writeValue();
+    while (this.openTables.length > 0) {
+      if (this.pushNextValue()) this.writeValue();
+      else this.endTable();
     }
   }
 
   /** Writes the value on top of the stack or, if it is a table, begins to. */
-  private one(): void {
+  private writeValue(): void {
     const { host, state } = this;
     const { lua } = host.vm;
     const type = lua.lua_type(state, -1);
     switch (type) {
       case TYPE.string:
-        return this.text(-1);
+        return this.writeString(-1);
       case TYPE.number:
-        return this.number(-1);
+        return this.writeNumber(-1);
       case TYPE.boolean:
         return out.text(lua.lua_toboolean(state, -1) === 1 ? 'true' : 'false');
       case TYPE.nil:
         return out.text('null');
       case TYPE.table:
-        return this.begin();
+        return this.beginTable();
       case TYPE.light:
         if (lua.lua_touserdata(state, -1) === 0) return out.text('null');
         break;
     }
-    this.refuse(-1, 'type not supported');
+    this.failToSerialize(-1, 'type not supported');
   }
 
-  private begin(): void {
-    const { host, state, open, settings } = this;
+  private beginTable(): void {
+    const { host, state, openTables, settings } = this;
     const { vm } = host;
-    const depth = open.length + 1;
+    const depth = openTables.length + 1;
     if (depth > settings.encodeDepthMax || vm.lua.lua_checkstack(state, 6) === 0)
       vm.fail(state, `Cannot serialise, excessive nesting (${depth})`);
     const length = this.arrayLength();
     out.byte(length > 0 ? SQUARE : CURLY);
-    open.push({ length: length > 0 ? length : -1, written: 0 });
+    openTables.push({ length: length > 0 ? length : -1, written: 0 });
     if (length <= 0) vm.lua.lua_pushnil(state);
   }
 
   /** Puts the next value of the innermost table on the stack; false: there is none. */
-  private next(): boolean {
+  private pushNextValue(): boolean {
     const { state, host } = this;
     const { lua } = host.vm;
-    const table = this.open[this.open.length - 1]!;
+    const table = this.openTables[this.openTables.length - 1]!;
     // The value before it.
     if (table.written > 0) lua.lua_settop(state, -2);
     if (table.length >= 0) {
@@ -93,20 +93,20 @@ class Encoder {
     return true;
   }
 
-  private close(): void {
-    out.byte(this.open.pop()!.length >= 0 ? SQUARE_END : CURLY_END);
+  private endTable(): void {
+    out.byte(this.openTables.pop()!.length >= 0 ? SQUARE_END : CURLY_END);
   }
 
   private key(): void {
     const type = this.host.vm.lua.lua_type(this.state, -2);
     if (type === TYPE.string) {
-      this.text(-2);
+      this.writeString(-2);
     } else if (type === TYPE.number) {
       out.byte(QUOTE);
-      this.number(-2);
+      this.writeNumber(-2);
       out.byte(QUOTE);
     } else {
-      this.refuse(-2, 'table key must be a number or string');
+      this.failToSerialize(-2, 'table key must be a number or string');
     }
     out.byte(COLON);
   }
@@ -130,20 +130,20 @@ class Encoder {
     }
     const { sparseRatio, sparseSafe } = settings;
     const isSparse = sparseRatio > 0 && highest > items * sparseRatio && highest > sparseSafe;
-    if (isSparse && !settings.convertsSparse) this.refuse(-1, 'excessively sparse array');
+    if (isSparse && !settings.convertsSparse) this.failToSerialize(-1, 'excessively sparse array');
     return isSparse ? -1 : highest;
   }
 
-  private number(index: number): void {
+  private writeNumber(index: number): void {
     const { host, state, settings } = this;
     const value = host.vm.lua.lua_tonumber(state, index);
-    if (Number.isFinite(value)) return out.text(printed(host, state, value, settings.digits));
-    if (settings.encodesInvalid === 'off') this.refuse(index, 'must not be NaN or Inf');
+    if (Number.isFinite(value)) return out.text(formatNumber(host, state, value, settings.digits));
+    if (settings.encodesInvalid === 'off') this.failToSerialize(index, 'must not be NaN or Inf');
     if (settings.encodesInvalid === 'null') return out.text('null');
     out.text(Number.isNaN(value) ? 'nan' : value > 0 ? 'inf' : '-inf');
   }
 
-  private text(index: number): void {
+  private writeString(index: number): void {
     const { vm } = this.host;
     const from = vm.textAt(this.state, index);
     const to = from + vm.lengthOf(from);
@@ -153,20 +153,20 @@ class Encoder {
     for (let at = from; at < to; at++) {
       const escaped = ESCAPES[memory[at]!];
       if (escaped === undefined) continue;
-      out.copy(vm, copied, at);
+      out.copyFromVm(vm, copied, at);
       out.text(escaped);
       copied = at + 1;
     }
-    out.copy(vm, copied, to);
+    out.copyFromVm(vm, copied, to);
     out.byte(QUOTE);
     vm.charge(to - from);
   }
 
-  private refuse(index: number, why: string): never {
+  private failToSerialize(index: number, reason: string): never {
     const { vm } = this.host;
     const name = vm.lua.lua_typename(this.state, vm.lua.lua_type(this.state, index));
     const end = vm.memory.indexOf(0, name);
-    return vm.fail(this.state, `Cannot serialise ${vm.memory.toString('latin1', name, end)}: ${why}`);
+    return vm.fail(this.state, `Cannot serialise ${vm.memory.toString('latin1', name, end)}: ${reason}`);
   }
 }
 

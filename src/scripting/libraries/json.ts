@@ -1,5 +1,5 @@
 /** cjson, as in Redis: `encode`, `decode` and their settings. */
-import type { Host, Library } from '../lua-host.js';
+import type { LuaHost, LuaLibrary } from '../lua-host.js';
 import { GLOBALS, type LuaState } from '../vm/lua-vm.js';
 import { decodeJson } from './json-decode.js';
 import { encodeJson } from './json-encode.js';
@@ -8,35 +8,38 @@ import { defaultSettings, type JsonSettings, settingFunctions } from './json-set
 /** An upvalue of each function of a module: the number of the module's settings. */
 const SETTINGS_UPVALUE = GLOBALS - 1;
 
-export class Json {
-  readonly functions: Library;
+export class JsonLibrary {
+  readonly functions: LuaLibrary;
   private settings: JsonSettings[] = [defaultSettings()];
 
-  /** `makeModule` pushes a table of the functions, their upvalue being the number. */
-  constructor(host: Host, makeModule: (state: LuaState, settings: number) => void) {
-    const of = (state: LuaState): JsonSettings =>
+  /** `pushModule` pushes a table of the functions, their upvalue being the number. */
+  constructor(host: LuaHost, pushModule: (state: LuaState, settings: number) => void) {
+    const currentSettings = (state: LuaState): JsonSettings =>
       this.settings[host.vm.lua.lua_tonumber(state, SETTINGS_UPVALUE)]!;
-    const one = (state: LuaState): void => {
-      if (host.vm.lua.lua_gettop(state) !== 1) host.vm.refuseArgument(state, 1, 'expected 1 argument');
+    const requireOneArgument = (state: LuaState): void => {
+      if (host.vm.lua.lua_gettop(state) !== 1) host.vm.argumentError(state, 1, 'expected 1 argument');
     };
     this.functions = {
       encode(state) {
-        one(state);
-        host.vm.pushBytes(state, encodeJson(host, state, of(state)));
+        requireOneArgument(state);
+        host.vm.pushBytes(state, encodeJson(host, state, currentSettings(state)));
         return 1;
       },
       decode(state) {
-        one(state);
-        decodeJson(host, state, of(state));
+        requireOneArgument(state);
+        decodeJson(host, state, currentSettings(state));
         return 1;
       },
       new: (state) => {
         this.settings.push(defaultSettings());
-        makeModule(state, this.settings.length - 1);
+        pushModule(state, this.settings.length - 1);
         return 1;
       },
       ...Object.fromEntries(
-        Object.entries(settingFunctions).map(([name, set]) => [name, (state) => set(host, state, of(state))]),
+        Object.entries(settingFunctions).map(([name, set]) => [
+          name,
+          (state) => set(host, state, currentSettings(state)),
+        ]),
       ),
     };
   }

@@ -1,24 +1,24 @@
 /** cmsgpack: MessagePack as Redis' library writes and reads it. */
-import type { Host, Library } from '../lua-host.js';
+import type { LuaHost, LuaLibrary } from '../lua-host.js';
 import { type LuaState, TYPE } from '../vm/lua-vm.js';
 import { Unpacker } from './message-unpack.js';
-import { Output } from './output-buffer.js';
+import { OutputBuffer } from './output-buffer.js';
 
 /** Deeper tables are written as nil. */
 const NESTING_MAX = 16;
 const INT_MAX = 2147483647;
-const out = new Output();
+const out = new OutputBuffer();
 
-export function messagePack(host: Host): Library {
+export function messagePackLibrary(host: LuaHost): LuaLibrary {
   const unpack = (state: LuaState, limit: number, offset: number): number =>
-    new Unpacker(host, state).all(limit, offset);
+    new Unpacker(host, state).unpack(limit, offset);
   return {
     pack(state) {
       const { vm } = host;
       const count = vm.lua.lua_gettop(state);
-      if (count === 0) vm.refuseArgument(state, 0, 'MessagePack pack needs input.');
-      out.begin();
-      vm.lua.luaL_checkstack(state, 1, vm.cText('in function mp_check'));
+      if (count === 0) vm.argumentError(state, 0, 'MessagePack pack needs input.');
+      out.reset();
+      vm.lua.luaL_checkstack(state, 1, vm.cString('in function mp_check'));
       for (let index = 1; index <= count; index++) {
         vm.lua.lua_pushvalue(state, index);
         new Packer(host, state).value(0);
@@ -43,7 +43,7 @@ export function messagePack(host: Host): Library {
 
 class Packer {
   constructor(
-    private readonly host: Host,
+    private readonly host: LuaHost,
     private readonly state: LuaState,
   ) {}
 
@@ -53,31 +53,31 @@ class Packer {
     const { lua } = vm;
     const type = lua.lua_type(this.state, -1);
     vm.charge(8);
-    if (type === TYPE.string) this.text();
+    if (type === TYPE.string) this.packString();
     else if (type === TYPE.number) this.number(lua.lua_tonumber(this.state, -1));
     else if (type === TYPE.boolean) out.byte(lua.lua_toboolean(this.state, -1) === 1 ? 0xc3 : 0xc2);
-    else if (type === TYPE.table && depth < NESTING_MAX) this.table(depth);
+    else if (type === TYPE.table && depth < NESTING_MAX) this.packTable(depth);
     else out.byte(0xc0);
     lua.lua_settop(this.state, -2);
   }
 
-  private text(): void {
+  private packString(): void {
     const { vm } = this.host;
     const from = vm.textAt(this.state, -1);
     const length = vm.lengthOf(from);
     if (length < 32) out.byte(0xa0 | length);
     else this.length(length, [0xd9, 0xda, 0xdb]);
-    out.copy(vm, from, from + length);
+    out.copyFromVm(vm, from, from + length);
   }
 
   /** `kinds`: for lengths of one, two and four bytes. */
-  private length(length: number, [one, two, four]: readonly [number | undefined, number, number]): void {
-    if (one !== undefined && length <= 0xff) {
-      out.byte(one);
+  private length(length: number, [tag8, tag16, tag32]: readonly [number | undefined, number, number]): void {
+    if (tag8 !== undefined && length <= 0xff) {
+      out.byte(tag8);
       out.byte(length);
     } else {
-      out.byte(length <= 0xffff ? two : four);
-      out.big(length, length <= 0xffff ? 2 : 4);
+      out.byte(length <= 0xffff ? tag16 : tag32);
+      out.bigEndian(length, length <= 0xffff ? 2 : 4);
     }
   }
 
@@ -89,39 +89,39 @@ class Packer {
       if (isFloat) out.float(value, false);
       else out.double(value, false);
     } else if (value >= 0) {
-      this.positive(value);
+      this.packUnsigned(value);
     } else {
-      this.negative(value);
+      this.packNegative(value);
     }
   }
 
-  private positive(value: number): void {
+  private packUnsigned(value: number): void {
     if (value <= 127) return out.byte(value);
-    const size = POSITIVE.find(([, most]) => value <= most);
-    if (size === undefined) return this.long(0xcf, value);
+    const size = UNSIGNED_FORMATS.find(([, max]) => value <= max);
+    if (size === undefined) return this.packInt64(0xcf, value);
     out.byte(size[0]);
-    out.big(value, size[2]);
+    out.bigEndian(value, size[2]);
   }
 
-  private negative(value: number): void {
+  private packNegative(value: number): void {
     if (value >= -32) return out.byte(value & 255);
-    const size = NEGATIVE.find(([, least]) => value >= least);
-    if (size === undefined) return this.long(0xd3, value);
+    const size = SIGNED_FORMATS.find(([, min]) => value >= min);
+    if (size === undefined) return this.packInt64(0xd3, value);
     out.byte(size[0]);
-    out.big(value + 2 ** (size[2] * 8), size[2]);
+    out.bigEndian(value + 2 ** (size[2] * 8), size[2]);
   }
 
-  private long(kind: number, value: number): void {
-    out.byte(kind);
+  private packInt64(tag: number, value: number): void {
+    out.byte(tag);
     out.long(BigInt.asUintN(64, BigInt(value)), false);
   }
 
-  private table(depth: number): void {
+  private packTable(depth: number): void {
     const { vm } = this.host;
     const { lua } = vm;
     const { state } = this;
-    lua.luaL_checkstack(state, 4, vm.cText('in function mp_encode_lua_table_as_map'));
-    const { count, isArray } = this.look();
+    lua.luaL_checkstack(state, 4, vm.cString('in function mp_encode_lua_table_as_map'));
+    const { count, isArray } = this.inspectTable();
     if (isArray) {
       if (count <= 15) out.byte(0x90 | count);
       else this.length(count, [undefined, 0xdc, 0xdd]);
@@ -142,7 +142,7 @@ class Packer {
   }
 
   /** Finds out whether the table is an array: it has all keys from 1 to its length, and no others. */
-  private look(): { readonly count: number; readonly isArray: boolean } {
+  private inspectTable(): { readonly count: number; readonly isArray: boolean } {
     const { lua } = this.host.vm;
     const { state } = this;
     let count = 0;
@@ -159,12 +159,12 @@ class Packer {
   }
 }
 
-const POSITIVE = [
+const UNSIGNED_FORMATS = [
   [0xcc, 0xff, 1],
   [0xcd, 0xffff, 2],
   [0xce, 0xffffffff, 4],
 ] as const;
-const NEGATIVE = [
+const SIGNED_FORMATS = [
   [0xd0, -0x80, 1],
   [0xd1, -0x8000, 2],
   [0xd2, -0x80000000, 4],

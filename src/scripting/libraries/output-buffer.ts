@@ -1,16 +1,16 @@
 /** A growing buffer for numbers, texts and pieces of the VM's memory. It is reused. */
 import type { LuaVm } from '../vm/lua-vm.js';
 
-const KEPT_BYTES_MAX = 1_048_576;
+const RETAINED_BYTES_MAX = 1_048_576;
 
-export class Output {
+export class OutputBuffer {
   private buffer = Buffer.allocUnsafe(4096);
-  private view = viewOf(this.buffer);
+  private view = createView(this.buffer);
   length = 0;
 
-  begin(): void {
+  reset(): void {
     this.length = 0;
-    if (this.buffer.length > KEPT_BYTES_MAX) this.renew(4096);
+    if (this.buffer.length > RETAINED_BYTES_MAX) this.allocate(4096);
   }
 
   byte(value: number): void {
@@ -24,7 +24,7 @@ export class Output {
   }
 
   /** Appends bytes of the VM's memory. */
-  copy({ memory }: LuaVm, from: number, to: number): void {
+  copyFromVm({ memory }: LuaVm, from: number, to: number): void {
     if (to <= from) return;
     this.reserve(to - from);
     memory.copy(this.buffer, this.length, from, to);
@@ -32,28 +32,28 @@ export class Output {
   }
 
   /** Appends `value` in this many bytes, the highest first. */
-  big(value: number, bytes: number): void {
+  bigEndian(value: number, bytes: number): void {
     for (let shift = (bytes - 1) * 8; shift >= 0; shift -= 8) this.byte(Math.floor(value / 2 ** shift) & 255);
   }
 
-  double(value: number, isLittle: boolean): void {
+  double(value: number, isLittleEndian: boolean): void {
     this.reserve(8);
     // The sign of what is no number differs from processor to processor.
-    if (Number.isNaN(value)) this.view.setBigUint64(this.length, NAN_BITS, isLittle);
-    else this.view.setFloat64(this.length, value, isLittle);
+    if (Number.isNaN(value)) this.view.setBigUint64(this.length, NAN_BITS, isLittleEndian);
+    else this.view.setFloat64(this.length, value, isLittleEndian);
     this.length += 8;
   }
 
-  float(value: number, isLittle: boolean): void {
+  float(value: number, isLittleEndian: boolean): void {
     this.reserve(4);
-    if (Number.isNaN(value)) this.view.setUint32(this.length, SHORT_NAN_BITS, isLittle);
-    else this.view.setFloat32(this.length, value, isLittle);
+    if (Number.isNaN(value)) this.view.setUint32(this.length, FLOAT_NAN_BITS, isLittleEndian);
+    else this.view.setFloat32(this.length, value, isLittleEndian);
     this.length += 4;
   }
 
-  long(value: bigint, isLittle: boolean): void {
+  long(value: bigint, isLittleEndian: boolean): void {
     this.reserve(8);
-    this.view.setBigUint64(this.length, value, isLittle);
+    this.view.setBigUint64(this.length, value, isLittleEndian);
     this.length += 8;
   }
 
@@ -65,19 +65,19 @@ export class Output {
   private reserve(count: number): void {
     if (this.length + count <= this.buffer.length) return;
     const { bytes } = this;
-    this.renew(Math.max(this.buffer.length * 2, this.length + count));
+    this.allocate(Math.max(this.buffer.length * 2, this.length + count));
     bytes.copy(this.buffer);
   }
 
-  private renew(capacity: number): void {
+  private allocate(capacity: number): void {
     this.buffer = Buffer.allocUnsafe(capacity);
-    this.view = viewOf(this.buffer);
+    this.view = createView(this.buffer);
   }
 }
 
 const NAN_BITS = 0xfff8000000000000n;
-const SHORT_NAN_BITS = 0xffc00000;
+const FLOAT_NAN_BITS = 0xffc00000;
 
-function viewOf({ buffer, byteOffset, length }: Buffer): DataView {
+function createView({ buffer, byteOffset, length }: Buffer): DataView {
   return new DataView(buffer, byteOffset, length);
 }

@@ -1,8 +1,8 @@
 /** The table `redis` of a script: commands, their replies, and Redis' functions for its log and its replicas. */
-import { followsRedis74 } from '../../commands/core/feature-levels.js';
+import { usesRedis74Behavior } from '../../commands/core/feature-levels.js';
 import { formatDouble } from '../../resp/number.js';
 import type { Reply } from '../../resp/reply.js';
-import type { Host, Library, Surroundings } from '../lua-host.js';
+import type { CommandExecutor, LuaHost, LuaLibrary } from '../lua-host.js';
 import { pushError, pushReply } from '../reply-conversion.js';
 import { sha1Hex } from '../sha1.js';
 import { type LuaState, TYPE } from '../vm/lua-vm.js';
@@ -13,30 +13,30 @@ const ARGUMENT_STEPS = 50;
 const LOG_LEVEL_MAX = 3;
 const REPLICATION_FLAGS = 3;
 
-export function redis(host: Host): Library {
-  return { ...commandFunctions(host), ...aboutTheRun(host) };
+export function redisLibrary(host: LuaHost): LuaLibrary {
+  return { ...commandFunctions(host), ...controlFunctions(host) };
 }
 
-function refuse(host: Host, state: LuaState, message: string): never {
+function raiseError(host: LuaHost, state: LuaState, message: string): never {
   pushError(host, state, `ERR ${message}`);
   return host.vm.raise(state);
 }
 
-function requireOne(host: Host, state: LuaState, message: string): void {
-  if (host.vm.lua.lua_gettop(state) !== 1) refuse(host, state, message);
+function requireOneArgument(host: LuaHost, state: LuaState, message: string): void {
+  if (host.vm.lua.lua_gettop(state) !== 1) raiseError(host, state, message);
 }
 
-function commandFunctions(host: Host): Library {
+function commandFunctions(host: LuaHost): LuaLibrary {
   return {
     call: (state) => callCommand(host, state, true),
     pcall: (state) => callCommand(host, state, false),
     error_reply(state) {
-      if (!isOneText(host, state)) return refusedReply(host, state);
-      pushError(host, state, asError(host.vm.text(state, 1)!));
+      if (!hasSingleStringArgument(host, state)) return pushArgumentError(host, state);
+      pushError(host, state, normalizeErrorMessage(host.vm.text(state, 1)!));
       return 1;
     },
     status_reply(state) {
-      if (!isOneText(host, state)) return refusedReply(host, state);
+      if (!hasSingleStringArgument(host, state)) return pushArgumentError(host, state);
       const { lua } = host.vm;
       lua.lua_createtable(state, 0, 1);
       lua.lua_pushvalue(state, 1);
@@ -44,48 +44,52 @@ function commandFunctions(host: Host): Library {
       return 1;
     },
     sha1hex(state) {
-      requireOne(host, state, 'wrong number of arguments');
+      requireOneArgument(host, state, 'wrong number of arguments');
       const bytes = host.vm.bytes(state, 1) ?? Buffer.alloc(0);
       host.vm.charge(bytes.length * 4);
       host.vm.pushText(state, sha1Hex(bytes));
       return 1;
     },
     acl_check_cmd(state) {
-      const argv = argumentsOf(host, state);
-      if (typeof argv === 'string') return refuse(host, state, argv);
+      const argv = readCommandArgs(host, state);
+      if (typeof argv === 'string') return raiseError(host, state, argv);
       const mayCall = host.surroundings?.mayCall(argv);
       if (mayCall === undefined)
-        return refuse(host, state, 'Invalid command passed to redis.acl_check_cmd()');
+        return raiseError(host, state, 'Invalid command passed to redis.acl_check_cmd()');
       return pushBoolean(host, state, mayCall);
     },
   };
 }
 
 /** Functions for the form of replies, and Redis' own for its log, its replicas and its debugger. */
-function aboutTheRun(host: Host): Library {
+function controlFunctions(host: LuaHost): LuaLibrary {
   return {
     setresp(state) {
-      requireOne(host, state, 'redis.setresp() requires one argument.');
+      requireOneArgument(host, state, 'redis.setresp() requires one argument.');
       const protocol = host.vm.lua.lua_tonumber(state, 1);
-      if (protocol !== 2 && protocol !== 3) refuse(host, state, 'RESP version must be 2 or 3.');
+      if (protocol !== 2 && protocol !== 3) raiseError(host, state, 'RESP version must be 2 or 3.');
       host.protocol = protocol as 2 | 3;
       return 0;
     },
     // Each replica would log the script's message once: the arguments are checked, and nothing is logged.
     log(state) {
       const { lua } = host.vm;
-      if (lua.lua_gettop(state) < 2) refuse(host, state, 'redis.log() requires two arguments or more.');
+      if (lua.lua_gettop(state) < 2) raiseError(host, state, 'redis.log() requires two arguments or more.');
       if (lua.lua_isnumber(state, 1) === 0)
-        refuse(host, state, 'First argument must be a number (log level).');
+        raiseError(host, state, 'First argument must be a number (log level).');
       const level = Math.trunc(lua.lua_tonumber(state, 1));
-      if (!(level >= 0 && level <= LOG_LEVEL_MAX)) refuse(host, state, 'Invalid debug level.');
+      if (!(level >= 0 && level <= LOG_LEVEL_MAX)) raiseError(host, state, 'Invalid debug level.');
       return 0;
     },
     // All replicas run the script, so there is nothing to choose.
     set_repl(state) {
-      requireOne(host, state, 'redis.set_repl() requires one argument.');
+      requireOneArgument(host, state, 'redis.set_repl() requires one argument.');
       if ((host.vm.lua.lua_tonumber(state, 1) & ~REPLICATION_FLAGS) !== 0)
-        refuse(host, state, 'Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.');
+        raiseError(
+          host,
+          state,
+          'Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.',
+        );
       return 0;
     },
     replicate_commands: (state) => pushBoolean(host, state, true),
@@ -95,7 +99,7 @@ function aboutTheRun(host: Host): Library {
 }
 
 export const LOG_LEVELS = { LOG_DEBUG: 0, LOG_VERBOSE: 1, LOG_NOTICE: 2, LOG_WARNING: 3 } as const;
-export const REPLICATION = {
+export const REPLICATION_CONSTANTS = {
   REPL_NONE: 0,
   REPL_AOF: 1,
   REPL_SLAVE: 2,
@@ -103,28 +107,28 @@ export const REPLICATION = {
   REPL_ALL: 3,
 } as const;
 
-function callCommand(host: Host, state: LuaState, raises: boolean): number {
-  const { vm, surroundings } = host;
-  const argv = argumentsOf(host, state);
+function callCommand(host: LuaHost, state: LuaState, raises: boolean): number {
+  const { vm, surroundings: executor } = host;
+  const argv = readCommandArgs(host, state);
   vm.lua.lua_settop(state, 0);
-  if (typeof argv === 'string' || surroundings === undefined) {
+  if (typeof argv === 'string' || executor === undefined) {
     pushError(host, state, `ERR ${argv}`);
     return raises ? vm.raise(state) : 1;
   }
   vm.charge(CALL_STEPS + argv.length * ARGUMENT_STEPS);
-  const reply = surroundings.call(argv);
+  const reply = executor.call(argv);
   pushReply(host, state, reply);
-  return raises && isError(reply, host, surroundings) ? vm.raise(state) : 1;
+  return raises && isError(reply, host, executor) ? vm.raise(state) : 1;
 }
 
 /** A module's command may fail in only one of the protocols. Entries of lower levels return that error instead of raising it. */
-function isError(reply: Reply, { protocol }: Host, { context }: Surroundings): boolean {
-  if (reply.kind !== 'either' || !followsRedis74(context)) return reply.kind === 'error';
+function isError(reply: Reply, { protocol }: LuaHost, { context }: CommandExecutor): boolean {
+  if (reply.kind !== 'either' || !usesRedis74Behavior(context)) return reply.kind === 'error';
   return (protocol === 3 ? reply.resp3 : reply.resp2).kind === 'error';
 }
 
 /** The command's arguments, or the error in them. */
-function argumentsOf({ vm }: Host, state: LuaState): Buffer[] | string {
+function readCommandArgs({ vm }: LuaHost, state: LuaState): Buffer[] | string {
   const { lua } = vm;
   const count = lua.lua_gettop(state);
   if (count === 0) return 'Please specify at least one argument for this redis lib call';
@@ -139,22 +143,22 @@ function argumentsOf({ vm }: Host, state: LuaState): Buffer[] | string {
   return argv;
 }
 
-function isOneText({ vm }: Host, state: LuaState): boolean {
+function hasSingleStringArgument({ vm }: LuaHost, state: LuaState): boolean {
   return vm.lua.lua_gettop(state) === 1 && vm.lua.lua_type(state, 1) === TYPE.string;
 }
 
-function refusedReply(host: Host, state: LuaState): number {
+function pushArgumentError(host: LuaHost, state: LuaState): number {
   pushError(host, state, 'ERR wrong number or type of arguments');
   return 1;
 }
 
 /** The line of an error. Its first word is the code, or `ERR` when there is only one word. */
-function asError(bytes: string): string {
+function normalizeErrorMessage(bytes: string): string {
   const text = Buffer.from(bytes.startsWith('-') ? bytes.slice(1) : bytes, 'latin1').toString();
   return text.includes(' ') ? text.replace(/^[\r\n]+|[\r\n]+$/g, '') : `ERR ${text}`;
 }
 
-function pushBoolean(host: Host, state: LuaState, value: boolean): number {
+function pushBoolean(host: LuaHost, state: LuaState, value: boolean): number {
   host.vm.lua.lua_pushboolean(state, value ? 1 : 0);
   return 1;
 }

@@ -2,51 +2,51 @@
  * string.format: integers have 64 bits in Redis and 32 in the VM's build, so they are written here. Floating-point numbers are left to the
  * VM's own printf.
  */
-import type { Host } from '../lua-host.js';
+import type { LuaHost } from '../lua-host.js';
 import type { LuaState } from '../vm/lua-vm.js';
-import { formatted, longOf, unsignedLongOf } from './numbers.js';
+import { formatWithPrintf, toInt64, toUint64 } from './numbers.js';
 
-const ITEM = /%([-+ #0]*)(\d*)(?:(\.)(\d*))?([\s\S]?)/g;
+const SPECIFIER = /%([-+ #0]*)(\d*)(?:(\.)(\d*))?([\s\S]?)/g;
 
-interface Item {
+interface Specifier {
   readonly flags: string;
   readonly width: number;
   /** Undefined when none was given. */
   readonly precision: number | undefined;
-  readonly letter: string;
+  readonly conversion: string;
   /** The item as it was written. */
   readonly text: string;
 }
 
-export function format(host: Host, state: LuaState): number {
+export function stringFormat(host: LuaHost, state: LuaState): number {
   const { vm } = host;
   vm.lua.luaL_checklstring(state, 1, 0);
   const text = vm.text(state, 1)!;
-  const given = vm.lua.lua_gettop(state);
+  const argumentCount = vm.lua.lua_gettop(state);
   let argument = 1;
-  let done = '';
+  let output = '';
   let at = 0;
   while (at < text.length) {
-    const mark = text.indexOf('%', at);
-    if (mark === -1) break;
-    done += text.slice(at, mark);
-    if (text[mark + 1] === '%') {
-      done += '%';
-      at = mark + 2;
+    const percentAt = text.indexOf('%', at);
+    if (percentAt === -1) break;
+    output += text.slice(at, percentAt);
+    if (text[percentAt + 1] === '%') {
+      output += '%';
+      at = percentAt + 2;
       continue;
     }
-    if (++argument > given) vm.refuseArgument(state, argument, 'no value');
-    const item = itemAt(host, state, text, mark);
-    done += written(host, state, item, argument);
-    at = mark + item.text.length;
+    if (++argument > argumentCount) vm.argumentError(state, argument, 'no value');
+    const specifier = parseSpecifier(host, state, text, percentAt);
+    output += formatArgument(host, state, specifier, argument);
+    at = percentAt + specifier.text.length;
   }
-  vm.pushText(state, done + text.slice(at));
+  vm.pushText(state, output + text.slice(at));
   return 1;
 }
 
-function itemAt({ vm }: Host, state: LuaState, text: string, mark: number): Item {
-  ITEM.lastIndex = mark;
-  const [all, flags, width, point, precision, letter] = ITEM.exec(text)!;
+function parseSpecifier({ vm }: LuaHost, state: LuaState, text: string, percentAt: number): Specifier {
+  SPECIFIER.lastIndex = percentAt;
+  const [all, flags, width, point, precision, conversion] = SPECIFIER.exec(text)!;
   if (flags!.length > 5) vm.fail(state, 'invalid format (repeated flags)');
   if (width!.length > 2 || (precision ?? '').length > 2)
     vm.fail(state, 'invalid format (width or precision too long)');
@@ -54,78 +54,79 @@ function itemAt({ vm }: Host, state: LuaState, text: string, mark: number): Item
     flags: flags!,
     width: Number(width),
     precision: point === undefined ? undefined : Number(precision),
-    letter: letter!,
+    conversion: conversion!,
     text: all,
   };
 }
 
-function written(host: Host, state: LuaState, item: Item, argument: number): string {
+function formatArgument(host: LuaHost, state: LuaState, specifier: Specifier, argument: number): string {
   const { vm } = host;
   const { lua } = vm;
-  switch (item.letter) {
+  switch (specifier.conversion) {
     case 'c':
-      return character(item, lua.luaL_checknumber(state, argument) & 255);
+      return formatCharacter(specifier, lua.luaL_checknumber(state, argument) & 255);
     case 'd':
     case 'i':
     case 'o':
     case 'u':
     case 'x':
     case 'X':
-      return integer(item, lua.luaL_checknumber(state, argument));
+      return formatInteger(specifier, lua.luaL_checknumber(state, argument));
     case 'e':
     case 'E':
     case 'f':
     case 'g':
     case 'G':
-      return formatted(host, state, item.text, lua.luaL_checknumber(state, argument));
+      return formatWithPrintf(host, state, specifier.text, lua.luaL_checknumber(state, argument));
     case 'q':
-      return quoted(textOf(host, state, argument));
+      return quote(checkString(host, state, argument));
     case 's':
-      return string(item, textOf(host, state, argument));
+      return formatString(specifier, checkString(host, state, argument));
     default:
-      return vm.fail(state, `invalid option '%${item.letter}' to 'format'`);
+      return vm.fail(state, `invalid option '%${specifier.conversion}' to 'format'`);
   }
 }
 
-function textOf({ vm }: Host, state: LuaState, argument: number): string {
+function checkString({ vm }: LuaHost, state: LuaState, argument: number): string {
   vm.lua.luaL_checklstring(state, argument, 0);
   return vm.text(state, argument)!;
 }
 
-function integer(item: Item, number: number): string {
-  const { letter, flags, precision } = item;
-  const hasSign = letter === 'd' || letter === 'i';
-  const value = hasSign ? longOf(number) : unsignedLongOf(number);
-  const size = value < 0n ? -value : value;
-  const base = letter === 'o' ? 8 : letter === 'x' || letter === 'X' ? 16 : 10;
-  let digits = precision === 0 && size === 0n ? '' : size.toString(base).padStart(precision ?? 1, '0');
+function formatInteger(specifier: Specifier, number: number): string {
+  const { conversion, flags, precision } = specifier;
+  const hasSign = conversion === 'd' || conversion === 'i';
+  const value = hasSign ? toInt64(number) : toUint64(number);
+  const magnitude = value < 0n ? -value : value;
+  const base = conversion === 'o' ? 8 : conversion === 'x' || conversion === 'X' ? 16 : 10;
+  let digits =
+    precision === 0 && magnitude === 0n ? '' : magnitude.toString(base).padStart(precision ?? 1, '0');
   let sign = '';
   if (hasSign) sign = value < 0n ? '-' : flags.includes('+') ? '+' : flags.includes(' ') ? ' ' : '';
-  else if (flags.includes('#') && base === 16 && size !== 0n) sign = '0x';
+  else if (flags.includes('#') && base === 16 && magnitude !== 0n) sign = '0x';
   else if (flags.includes('#') && base === 8 && !digits.startsWith('0')) digits = `0${digits}`;
   if (flags.includes('0') && !flags.includes('-') && precision === undefined)
-    digits = digits.padStart(item.width - sign.length, '0');
-  const all = padded(item, sign + digits);
-  return letter === 'X' ? all.toUpperCase() : all;
+    digits = digits.padStart(specifier.width - sign.length, '0');
+  const all = pad(specifier, sign + digits);
+  return conversion === 'X' ? all.toUpperCase() : all;
 }
 
 /** A long text without a precision is left as it is, zero bytes included; C ends others at the first one. */
-function string(item: Item, text: string): string {
-  if (item.precision === undefined && text.length >= 100) return text;
+function formatString(specifier: Specifier, text: string): string {
+  if (specifier.precision === undefined && text.length >= 100) return text;
   const end = text.indexOf('\0');
-  return padded(item, (end === -1 ? text : text.slice(0, end)).slice(0, item.precision));
+  return pad(specifier, (end === -1 ? text : text.slice(0, end)).slice(0, specifier.precision));
 }
 
 /** C ends the text at a zero byte. */
-function character(item: Item, code: number): string {
-  const text = padded(item, String.fromCharCode(code));
+function formatCharacter(specifier: Specifier, code: number): string {
+  const text = pad(specifier, String.fromCharCode(code));
   return code === 0 ? text.slice(0, text.indexOf('\0')) : text;
 }
 
-function padded({ flags, width }: Item, text: string): string {
+function pad({ flags, width }: Specifier, text: string): string {
   return flags.includes('-') ? text.padEnd(width) : text.padStart(width);
 }
 
-function quoted(text: string): string {
-  return `"${text.replace(/["\\\n\r\0]/g, (one) => (one === '\r' ? '\\r' : one === '\0' ? '\\000' : `\\${one}`))}"`;
+function quote(text: string): string {
+  return `"${text.replace(/["\\\n\r\0]/g, (match) => (match === '\r' ? '\\r' : match === '\0' ? '\\000' : `\\${match}`))}"`;
 }

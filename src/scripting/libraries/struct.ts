@@ -1,8 +1,8 @@
 /** struct: packs C structures into strings, with the sizes that C's types have on x86-64. */
-import type { Host, Library } from '../lua-host.js';
+import type { LuaHost, LuaLibrary } from '../lua-host.js';
 import { type LuaState, TYPE } from '../vm/lua-vm.js';
-import { unsignedLongOf } from './numbers.js';
-import { Output } from './output-buffer.js';
+import { toUint64 } from './numbers.js';
+import { OutputBuffer } from './output-buffer.js';
 
 const INTEGER_BYTES_MAX = 32;
 const INT_MAX = 2147483647;
@@ -20,16 +20,16 @@ const SIZES: Readonly<Record<string, number>> = {
   d: 8,
   x: 1,
 };
-const out = new Output();
+const out = new OutputBuffer();
 
 /** A format as it is read, letter by letter, and the alignment that it asks for. */
-class Format {
+class FormatParser {
   private at = 0;
-  isLittle = true;
+  isLittleEndian = true;
   private alignment = 1;
 
   constructor(
-    private readonly host: Host,
+    private readonly host: LuaHost,
     private readonly state: LuaState,
     private readonly text: string,
   ) {}
@@ -42,17 +42,17 @@ class Format {
   }
 
   private sizeOf(letter: string): number {
-    if (letter === 'c') return this.count(1);
+    if (letter === 'c') return this.readCount(1);
     if (letter !== 'i' && letter !== 'I') return SIZES[letter] ?? 0;
-    const size = this.count(INT_BYTES);
+    const size = this.readCount(INT_BYTES);
     if (size > INTEGER_BYTES_MAX)
       this.host.vm.fail(this.state, `integral size ${size} is larger than limit of ${INTEGER_BYTES_MAX}`);
     return size;
   }
 
-  private count(otherwise: number): number {
+  private readCount(defaultValue: number): number {
     const digits = /^\d*/.exec(this.text.slice(this.at, this.at + 12))![0];
-    if (digits === '') return otherwise;
+    if (digits === '') return defaultValue;
     this.at += digits.length;
     if (Number(digits) > INT_MAX) this.host.vm.fail(this.state, 'integral size overflow');
     return Number(digits);
@@ -66,43 +66,43 @@ class Format {
   }
 
   /** Applies a letter that is no element, but changes how the others are laid out. */
-  control(letter: string): void {
+  applyOption(letter: string): void {
     const { vm } = this.host;
     if (letter === ' ') return;
     if (letter === '>' || letter === '<') {
-      this.isLittle = letter === '<';
+      this.isLittleEndian = letter === '<';
     } else if (letter === '!') {
-      const step = this.count(ALIGNMENT);
+      const step = this.readCount(ALIGNMENT);
       if (step <= 0 || (step & (step - 1)) !== 0)
         vm.fail(this.state, `alignment ${step} is not a power of 2`);
       this.alignment = step;
     } else {
-      vm.refuseArgument(this.state, 1, `invalid format option '${letter}'`);
+      vm.argumentError(this.state, 1, `invalid format option '${letter}'`);
     }
   }
 }
 
-export function structures(host: Host): Library {
-  const formatOf = (state: LuaState): Format => {
+export function structLibrary(host: LuaHost): LuaLibrary {
+  const readFormat = (state: LuaState): FormatParser => {
     host.vm.lua.luaL_checklstring(state, 1, 0);
-    return new Format(host, state, host.vm.text(state, 1)!);
+    return new FormatParser(host, state, host.vm.text(state, 1)!);
   };
   return {
     pack(state) {
-      pack(host, state, formatOf(state));
+      pack(host, state, readFormat(state));
       host.vm.pushBytes(state, out.bytes);
       return 1;
     },
-    unpack: (state) => new Unpacking(host, state, formatOf(state)).all(),
+    unpack: (state) => new StructUnpacker(host, state, readFormat(state)).unpackAll(),
     size(state) {
-      const format = formatOf(state);
+      const format = readFormat(state);
       let position = 0;
-      for (let one = format.next(); one !== undefined; one = format.next()) {
-        const { letter, size } = one;
+      for (let option = format.next(); option !== undefined; option = format.next()) {
+        const { letter, size } = option;
         position += format.padding(position, letter, size);
-        if (letter === 's') host.vm.refuseArgument(state, 1, "option 's' has no fixed size");
-        if (letter === 'c' && size === 0) host.vm.refuseArgument(state, 1, "option 'c0' has no fixed size");
-        if (!/[\dA-Za-z]/.test(letter)) format.control(letter);
+        if (letter === 's') host.vm.argumentError(state, 1, "option 's' has no fixed size");
+        if (letter === 'c' && size === 0) host.vm.argumentError(state, 1, "option 'c0' has no fixed size");
+        if (!/[\dA-Za-z]/.test(letter)) format.applyOption(letter);
         position += size;
       }
       host.vm.lua.lua_pushnumber(state, position);
@@ -111,98 +111,98 @@ export function structures(host: Host): Library {
   };
 }
 
-function pack(host: Host, state: LuaState, format: Format): void {
+function pack(host: LuaHost, state: LuaState, format: FormatParser): void {
   const { lua } = host.vm;
-  out.begin();
+  out.reset();
   // Redis' library takes a missing argument for nil.
   lua.lua_pushnil(state);
   let argument = 2;
-  for (let one = format.next(); one !== undefined; one = format.next()) {
-    const { letter, size } = one;
+  for (let option = format.next(); option !== undefined; option = format.next()) {
+    const { letter, size } = option;
     for (let left = format.padding(out.length, letter, size); left > 0; left--) out.byte(0);
     if ('bBhHlLTiI'.includes(letter)) {
-      packInteger(lua.luaL_checknumber(state, argument++), size, format.isLittle);
+      packInteger(lua.luaL_checknumber(state, argument++), size, format.isLittleEndian);
     } else if (letter === 'x') {
       out.byte(0);
     } else if (letter === 'f') {
-      out.float(lua.luaL_checknumber(state, argument++), format.isLittle);
+      out.float(lua.luaL_checknumber(state, argument++), format.isLittleEndian);
     } else if (letter === 'd') {
-      out.double(lua.luaL_checknumber(state, argument++), format.isLittle);
+      out.double(lua.luaL_checknumber(state, argument++), format.isLittleEndian);
     } else if (letter === 'c' || letter === 's') {
-      packText(host, state, argument++, size);
+      packString(host, state, argument++, size);
       if (letter === 's') out.byte(0);
     } else {
-      format.control(letter);
+      format.applyOption(letter);
     }
   }
 }
 
-function packInteger(value: number, size: number, isLittle: boolean): void {
-  let rest = unsignedLongOf(value);
+function packInteger(value: number, size: number, isLittleEndian: boolean): void {
+  let remaining = toUint64(value);
   const bytes = Array.from({ length: size }, () => {
-    const low = Number(rest & 255n);
-    rest >>= 8n;
+    const low = Number(remaining & 255n);
+    remaining >>= 8n;
     return low;
   });
-  for (const byte of isLittle ? bytes : bytes.reverse()) out.byte(byte);
+  for (const byte of isLittleEndian ? bytes : bytes.reverse()) out.byte(byte);
 }
 
 /** `size` 0: all of it. */
-function packText({ vm }: Host, state: LuaState, argument: number, size: number): void {
+function packString({ vm }: LuaHost, state: LuaState, argument: number, size: number): void {
   vm.lua.luaL_checklstring(state, argument, 0);
   const from = vm.textAt(state, argument);
   const length = vm.lengthOf(from);
-  if (length < size) vm.refuseArgument(state, argument + 1, 'string too short');
-  out.copy(vm, from, from + (size === 0 ? length : size));
+  if (length < size) vm.argumentError(state, argument + 1, 'string too short');
+  out.copyFromVm(vm, from, from + (size === 0 ? length : size));
 }
 
-class Unpacking {
+class StructUnpacker {
   private readonly from: number;
   private readonly length: number;
   private position: number;
   private results = 0;
 
   constructor(
-    private readonly host: Host,
+    private readonly host: LuaHost,
     private readonly state: LuaState,
-    private readonly format: Format,
+    private readonly format: FormatParser,
   ) {
     const { vm } = host;
     vm.lua.luaL_checklstring(state, 2, 0);
     this.from = vm.textAt(state, 2);
     this.length = vm.lengthOf(this.from);
     const first = vm.lua.luaL_optinteger(state, 3, 1);
-    if (first <= 0) vm.refuseArgument(state, 3, 'offset must be 1 or greater');
+    if (first <= 0) vm.argumentError(state, 3, 'offset must be 1 or greater');
     this.position = first - 1;
   }
 
-  all(): number {
+  unpackAll(): number {
     const { format, state } = this;
     const { lua } = this.host.vm;
-    for (let one = format.next(); one !== undefined; one = format.next()) {
-      const { letter, size } = one;
+    for (let option = format.next(); option !== undefined; option = format.next()) {
+      const { letter, size } = option;
       this.position += format.padding(this.position, letter, size);
-      this.need(size);
-      lua.luaL_checkstack(state, 2, this.host.vm.cText('too many results'));
-      this.position += this.one(letter, size);
+      this.requireBytes(size);
+      lua.luaL_checkstack(state, 2, this.host.vm.cString('too many results'));
+      this.position += this.unpackElement(letter, size);
     }
     lua.lua_pushnumber(state, this.position + 1);
     return this.results + 1;
   }
 
   /** Unpacks one element. Answers how many bytes it took. */
-  private one(letter: string, size: number): number {
+  private unpackElement(letter: string, size: number): number {
     const { memory, lua } = this.host.vm;
     const at = this.from + this.position;
-    const { isLittle } = this.format;
+    const { isLittleEndian } = this.format;
     if ('bBhHlLTiI'.includes(letter)) {
-      this.push(integerAt(memory, at, size, { isLittle, hasSign: letter >= 'a' }));
+      this.push(readInteger(memory, at, size, { isLittleEndian, hasSign: letter >= 'a' }));
     } else if (letter === 'f') {
-      this.push(isLittle ? memory.readFloatLE(at) : memory.readFloatBE(at));
+      this.push(isLittleEndian ? memory.readFloatLE(at) : memory.readFloatBE(at));
     } else if (letter === 'd') {
-      this.push(isLittle ? memory.readDoubleLE(at) : memory.readDoubleBE(at));
+      this.push(isLittleEndian ? memory.readDoubleLE(at) : memory.readDoubleBE(at));
     } else if (letter === 'c') {
-      const length = size === 0 ? this.sizeBefore() : size;
+      const length = size === 0 ? this.popPreviousSize() : size;
       lua.lua_pushlstring(this.state, at, length);
       this.results++;
       return length;
@@ -213,20 +213,20 @@ class Unpacking {
       this.results++;
       return length + 1;
     } else if (letter !== 'x') {
-      this.format.control(letter);
+      this.format.applyOption(letter);
     }
     return size;
   }
 
   /** For `c0`: takes the previous result, which is the size. */
-  private sizeBefore(): number {
+  private popPreviousSize(): number {
     const { lua } = this.host.vm;
     if (this.results === 0 || lua.lua_type(this.state, -1) !== TYPE.number)
       this.host.vm.fail(this.state, "format 'c0' needs a previous size");
     const size = Math.trunc(lua.lua_tonumber(this.state, -1));
     lua.lua_settop(this.state, -2);
     this.results--;
-    this.need(size);
+    this.requireBytes(size);
     return size;
   }
 
@@ -235,22 +235,22 @@ class Unpacking {
     this.results++;
   }
 
-  private need(size: number): void {
+  private requireBytes(size: number): void {
     if (size < 0 || this.position + size > this.length)
-      this.host.vm.refuseArgument(this.state, 2, 'data string too short');
+      this.host.vm.argumentError(this.state, 2, 'data string too short');
   }
 }
 
 /** Integers of more than 64 bits are cut to their lowest 64. */
-function integerAt(
+function readInteger(
   memory: Buffer,
   at: number,
   size: number,
-  { isLittle, hasSign }: { readonly isLittle: boolean; readonly hasSign: boolean },
+  { isLittleEndian, hasSign }: { readonly isLittleEndian: boolean; readonly hasSign: boolean },
 ): number {
   let value = 0n;
   for (let step = 0; step < size; step++) {
-    const byte = memory[isLittle ? at + size - 1 - step : at + step]!;
+    const byte = memory[isLittleEndian ? at + size - 1 - step : at + step]!;
     value = BigInt.asUintN(64, (value << 8n) | BigInt(byte));
   }
   return Number(hasSign ? BigInt.asIntN(Math.min(size, 8) * 8, value) : value);

@@ -27,10 +27,10 @@ import {
 } from './wasm-rewriter.js';
 
 /** SHA-1 of the file that is changed. */
-export const BUILD_DIGEST = 'bbe5457fd6b5bcbf0da875655dc24126fd398391';
+export const LUA_WASM_SHA1 = 'bbe5457fd6b5bcbf0da875655dc24126fd398391';
 
 /** Functions of the build. */
-const FUNCTION = {
+const FUNCTION_INDEX = {
   type: 38,
   toPointer: 55,
   setMetatable: 78,
@@ -62,12 +62,12 @@ export const LENGTH_BEFORE_TEXT = 4;
 
 const MATCH_DEPTH_MAX = 1000;
 const TABLE_TYPE = 5;
-const NOTHING: readonly number[] = [];
+const NO_CODE: readonly number[] = [];
 
-export function adaptedBuild(module: Uint8Array): Uint8Array {
+export function patchLuaWasm(module: Uint8Array): Uint8Array {
   const first = globalCount(module);
-  const [fuel, depth, wide] = [first, first + 1, first + 2];
-  const step = takeStep(fuel);
+  const [fuel, depth, wideResult] = [first, first + 1, first + 2];
+  const step = consumeFuel(fuel);
   return rewriteModule(module, {
     globals: [
       { name: 'fuel', type: I32 },
@@ -76,22 +76,22 @@ export function adaptedBuild(module: Uint8Array): Uint8Array {
     ],
     opcodes: [OP.loop, OP.return, OP.truncate, OP.i32Const, OP.i64Const, OP.f64Const, OP.f64OfU32, OP.wrap],
     edit(index) {
-      const own = editOf(index, wide);
-      const isMatch = index === FUNCTION.match;
+      const functionEdit = instructionEditFor(index, wideResult);
+      const isMatch = index === FUNCTION_INDEX.match;
       return {
-        entry: isMatch ? [...step, ...goDeeper(depth)] : entryOf(index),
-        exit: isMatch ? [OP.end, ...changeGlobal(depth, OP.i32Subtract)] : NOTHING,
-        instruction(one) {
-          if (one.opcode === OP.loop) return [...one.bytes, ...step];
-          if (isMatch && one.opcode === OP.return) return [OP.br, ...unsigned(one.depth)];
-          return saturating(one) ?? own?.(one);
+        entry: isMatch ? [...step, ...enterRecursion(depth)] : prologueFor(index),
+        exit: isMatch ? [OP.end, ...changeGlobal(depth, OP.i32Subtract)] : NO_CODE,
+        instruction(instruction) {
+          if (instruction.opcode === OP.loop) return [...instruction.bytes, ...step];
+          if (isMatch && instruction.opcode === OP.return) return [OP.br, ...unsigned(instruction.depth)];
+          return saturateConversion(instruction) ?? functionEdit?.(instruction);
         },
       };
     },
   });
 }
 
-function takeStep(fuel: number): readonly number[] {
+function consumeFuel(fuel: number): readonly number[] {
   return [...changeGlobal(fuel, OP.i32Subtract), OP.globalGet, ...unsigned(fuel), ...trapIfBelow(0)];
 }
 
@@ -99,12 +99,12 @@ function changeGlobal(index: number, by: number): readonly number[] {
   return [OP.globalGet, ...unsigned(index), OP.i32Const, 1, by, OP.globalSet, ...unsigned(index)];
 }
 
-function trapIfBelow(least: number): readonly number[] {
-  return [OP.i32Const, ...signed(least), OP.i32Less, OP.if, VOID, OP.unreachable, OP.end];
+function trapIfBelow(min: number): readonly number[] {
+  return [OP.i32Const, ...signed(min), OP.i32Less, OP.if, VOID, OP.unreachable, OP.end];
 }
 
 /** Opens a block around the whole function, which ends with its result: `return` becomes a jump to that end. */
-function goDeeper(depth: number): readonly number[] {
+function enterRecursion(depth: number): readonly number[] {
   const tooDeep = [
     OP.i32Const,
     ...signed(MATCH_DEPTH_MAX),
@@ -118,34 +118,35 @@ function goDeeper(depth: number): readonly number[] {
 }
 
 /** `(int)x` of this build is guarded by `|x| < 2^31`: the guard lets all numbers pass, and the conversion stops at the ends. */
-function saturating({ opcode, bytes, next }: Instruction): readonly number[] | undefined {
+function saturateConversion({ opcode, bytes, nextOpcode }: Instruction): readonly number[] | undefined {
   if (opcode === OP.truncate) return [0xfc, 0x02];
-  const isGuard = opcode === OP.f64Const && next === OP.f64Less && doubleOf(bytes) === 2 ** 31;
+  const isGuard = opcode === OP.f64Const && nextOpcode === OP.f64Less && readF64Constant(bytes) === 2 ** 31;
   return isGuard
     ? [OP.f64Const, ...new Uint8Array(Float64Array.of(Number.POSITIVE_INFINITY).buffer)]
     : undefined;
 }
 
-function doubleOf(bytes: Uint8Array): number {
+function readF64Constant(bytes: Uint8Array): number {
   return new DataView(bytes.buffer, bytes.byteOffset).getFloat64(1, true);
 }
 
-function entryOf(index: number): readonly number[] {
+function prologueFor(index: number): readonly number[] {
   const table = [OP.localGet, 1];
-  if (index === FUNCTION.setInTable || index === FUNCTION.setAtIndex) return refuseReadOnly(table);
-  if (index === FUNCTION.printDouble) {
+  if (index === FUNCTION_INDEX.setInTable || index === FUNCTION_INDEX.setAtIndex)
+    return rejectIfReadOnly(table);
+  if (index === FUNCTION_INDEX.printDouble) {
     const isNan = [OP.localGet, 1, OP.localGet, 1, OP.f64Differs];
     return [...isNan, OP.if, VOID, OP.f64Const, ...NEGATIVE_NAN, OP.localSet, 1, OP.end];
   }
-  if (index !== FUNCTION.setMetatable) return NOTHING;
+  if (index !== FUNCTION_INDEX.setMetatable) return NO_CODE;
   const argument = [OP.localGet, 0, OP.localGet, 1, OP.call];
-  const isTable = [...argument, FUNCTION.type, OP.i32Const, TABLE_TYPE, OP.i32Equal];
-  return [...isTable, OP.if, VOID, ...refuseReadOnly([...argument, FUNCTION.toPointer]), OP.end];
+  const isTable = [...argument, FUNCTION_INDEX.type, OP.i32Const, TABLE_TYPE, OP.i32Equal];
+  return [...isTable, OP.if, VOID, ...rejectIfReadOnly([...argument, FUNCTION_INDEX.toPointer]), OP.end];
 }
 
 const NEGATIVE_NAN = [0, 0, 0, 0, 0, 0, 0xf8, 0xff];
 
-function refuseReadOnly(table: readonly number[]): readonly number[] {
+function rejectIfReadOnly(table: readonly number[]): readonly number[] {
   const kind = [
     ...table,
     OP.load8,
@@ -156,7 +157,7 @@ function refuseReadOnly(table: readonly number[]): readonly number[] {
     OP.i32And,
   ];
   const isReadOnly = [...kind, OP.i32Const, ...signed(READ_ONLY), OP.i32Equal];
-  const refuse = [
+  const raiseError = [
     OP.localGet,
     0,
     OP.i32Const,
@@ -164,47 +165,54 @@ function refuseReadOnly(table: readonly number[]): readonly number[] {
     OP.i32Const,
     0,
     OP.call,
-    ...unsigned(FUNCTION.runError),
+    ...unsigned(FUNCTION_INDEX.runError),
   ];
-  return [...isReadOnly, OP.if, VOID, ...refuse, OP.end];
+  return [...isReadOnly, OP.if, VOID, ...raiseError, OP.end];
 }
 
 const LONG_MAX = 4294967295n;
 const ESCAPE = 27;
 
 /** Changes single instructions of a function. */
-function editOf(
+function instructionEditFor(
   index: number,
-  wide: number,
-): ((one: Instruction) => readonly number[] | undefined) | undefined {
-  const isConstant = ({ opcode, bytes }: Instruction, of: number, value: readonly number[]): boolean =>
-    opcode === of && value.every((byte, at) => bytes[at + 1] === byte) && bytes.length === value.length + 1;
+  wideResult: number,
+): ((instruction: Instruction) => readonly number[] | undefined) | undefined {
+  const isConstant = (
+    { opcode, bytes }: Instruction,
+    expectedOpcode: number,
+    value: readonly number[],
+  ): boolean =>
+    opcode === expectedOpcode &&
+    value.every((byte, at) => bytes[at + 1] === byte) &&
+    bytes.length === value.length + 1;
   switch (index) {
-    case FUNCTION.textToLong:
+    case FUNCTION_INDEX.textToLong:
       // Its 64 bits go into `wide` before they are cut to 32.
-      return (one) => {
-        if (isConstant(one, OP.i64Const, longBytes(LONG_MAX))) return [OP.i64Const, ...signed(-1)];
-        if (one.opcode !== OP.wrap || one.next !== OP.end) return undefined;
-        return [OP.f64OfU64, OP.globalSet, ...unsigned(wide), OP.i32Const, 0];
+      return (instruction) => {
+        if (isConstant(instruction, OP.i64Const, encodeSignedLeb128(LONG_MAX)))
+          return [OP.i64Const, ...signed(-1)];
+        if (instruction.opcode !== OP.wrap || instruction.nextOpcode !== OP.end) return undefined;
+        return [OP.f64OfU64, OP.globalSet, ...unsigned(wideResult), OP.i32Const, 0];
       };
-    case FUNCTION.toNumberOf:
-    case FUNCTION.numberOfText:
+    case FUNCTION_INDEX.toNumberOf:
+    case FUNCTION_INDEX.numberOfText:
       return ({ opcode }) =>
-        opcode === OP.f64OfU32 ? [OP.drop, OP.globalGet, ...unsigned(wide)] : undefined;
-    case FUNCTION.parseChunk:
+        opcode === OP.f64OfU32 ? [OP.drop, OP.globalGet, ...unsigned(wideResult)] : undefined;
+    case FUNCTION_INDEX.parseChunk:
       // Text that begins with the escape character would be taken for bytecode.
-      return (one) =>
-        isConstant(one, OP.i32Const, signed(ESCAPE)) ? [OP.i32Const, ...signed(-2)] : undefined;
+      return (instruction) =>
+        isConstant(instruction, OP.i32Const, signed(ESCAPE)) ? [OP.i32Const, ...signed(-2)] : undefined;
     default:
       return undefined;
   }
 }
 
 /** Encodes a signed number of variable length. */
-function longBytes(value: bigint): number[] {
+function encodeSignedLeb128(value: bigint): number[] {
   const bytes: number[] = [];
-  let rest = value;
-  for (; rest > 63n; rest >>= 7n) bytes.push(Number(rest & 127n) | 128);
-  bytes.push(Number(rest));
+  let remaining = value;
+  for (; remaining > 63n; remaining >>= 7n) bytes.push(Number(remaining & 127n) | 128);
+  bytes.push(Number(remaining));
   return bytes;
 }

@@ -8,7 +8,7 @@
  * Texts are bytes. Where they are JavaScript strings, each character is one byte.
  */
 import { InvariantError, invariant } from '../../util/assert.js';
-import { callable, type HostFunction } from './host-functions.js';
+import { type HostFunction, toWasmFunctions } from './host-functions.js';
 import {
   HEAP_END_AT,
   LENGTH_BEFORE_TEXT,
@@ -44,25 +44,25 @@ export const REGISTRY = -10000;
 /** The exception for Lua's own errors. */
 const LONG_JUMP = Symbol('a Lua error');
 const PAGE_BYTES = 65_536;
-const GROWTH_BYTES = 1_048_576;
+const GROW_BYTES_MIN = 1_048_576;
 const SCRATCH_BYTES = 65_536;
 /** Up to here a loop copies faster than a call out of JavaScript. */
-const SHORT_BYTES = 32;
+const LOOP_COPY_BYTES_MAX = 32;
 /** Address for C strings: below the static data, behind the message that is kept there. */
-const C_TEXT_AT = 128;
-const C_TEXT_BYTES_MAX = 1024 - C_TEXT_AT - 1;
+const C_STRING_AT = 128;
+const C_STRING_BYTES_MAX = 1024 - C_STRING_AT - 1;
 
 export class LuaVm {
   readonly lua: LuaExports;
   readonly main: LuaState;
   private readonly firstFunction: number;
   /** Steps that are not charged yet: changing a global costs more than most of what is charged. */
-  private owed = 0;
+  private pendingSteps = 0;
   /** The budget that `fill` set last. */
   private budget = 0;
   /** The VM's whole memory. It is another object after it has grown. */
   memory!: Buffer;
-  words!: Uint32Array;
+  memoryWords!: Uint32Array;
   /** Addresses of the space in which texts are handed to Lua. */
   readonly scratch: { readonly from: number; readonly to: number };
 
@@ -74,12 +74,12 @@ export class LuaVm {
   ) {
     const { exports } = new Instance(module, this.imports(module));
     this.lua = exports as unknown as LuaExports;
-    this.look();
-    this.lua.fuel.value = FUEL_TO_START;
+    this.refreshViews();
+    this.lua.fuel.value = STARTUP_FUEL;
     this.lua.emscripten_stack_init();
     this.lua.__wasm_call_ctors();
     this.memory.write(`${READ_ONLY_MESSAGE}\0`, MESSAGE_AT, 'latin1');
-    this.firstFunction = this.install();
+    this.firstFunction = this.installHostFunctions();
     this.main = this.lua.luaL_newstate();
     const from = this.lua.malloc(SCRATCH_BYTES);
     this.scratch = { from, to: from + SCRATCH_BYTES };
@@ -87,33 +87,33 @@ export class LuaVm {
 
   /** End of the memory in use: bytes above it mean nothing. */
   get heapEnd(): number {
-    return this.words[HEAP_END_AT >> 2]!;
+    return this.memoryWords[HEAP_END_AT >> 2]!;
   }
 
   /** Sets the number of steps that are left. */
-  fill(steps: number): void {
+  setBudget(steps: number): void {
     this.lua.fuel.value = steps;
     this.budget = steps;
-    this.owed = 0;
+    this.pendingSteps = 0;
   }
 
   /** The number of steps since `fill`. */
   get stepsTaken(): number {
-    return this.budget - this.lua.fuel.value + this.owed;
+    return this.budget - this.lua.fuel.value + this.pendingSteps;
   }
 
   /** Charges work that is done outside of Lua, in steps of about a nanosecond or two. */
   charge(steps: number): void {
-    this.owed += steps;
-    if (this.owed < OWED_MAX) return;
+    this.pendingSteps += steps;
+    if (this.pendingSteps < PENDING_STEPS_MAX) return;
     const { fuel } = this.lua;
-    fuel.value -= Math.min(Math.ceil(this.owed), fuel.value + 1);
-    this.owed = 0;
+    fuel.value -= Math.min(Math.ceil(this.pendingSteps), fuel.value + 1);
+    this.pendingSteps = 0;
     if (fuel.value < 0) throw new ScriptLimit('steps');
   }
 
   /** Adds one of Lua's own libraries to the globals. */
-  open(library: 'base' | 'table' | 'string' | 'math' | 'debug'): void {
+  openLibrary(library: 'base' | 'table' | 'string' | 'math' | 'debug'): void {
     const { lua, main } = this;
     const table = lua.__indirect_function_table;
     const at = table.grow(1);
@@ -128,7 +128,7 @@ export class LuaVm {
     const at = this.lua.malloc(text.length + 1);
     if (typeof text === 'string') this.memory.write(text, at, 'latin1');
     else this.memory.set(text, at);
-    const status = this.lua.luaL_loadbuffer(state, at, text.length, this.cText(name));
+    const status = this.lua.luaL_loadbuffer(state, at, text.length, this.cString(name));
     this.lua.free(at);
     return status;
   }
@@ -137,13 +137,13 @@ export class LuaVm {
 
   pushText(state: LuaState, text: string): void {
     const { length } = text;
-    const at = this.roomFor(length);
+    const at = this.allocateTemporary(length);
     this.writeText(text, at);
     this.pushWritten(state, at, length);
   }
 
   pushBytes(state: LuaState, bytes: Uint8Array): void {
-    const at = this.roomFor(bytes.length);
+    const at = this.allocateTemporary(bytes.length);
     this.memory.set(bytes, at);
     this.pushWritten(state, at, bytes.length);
   }
@@ -154,25 +154,25 @@ export class LuaVm {
   }
 
   /** A C string, valid until the next one is made. */
-  cText(text: string): number {
-    invariant(text.length <= C_TEXT_BYTES_MAX, 'a name is too long for the VM', { text });
-    this.writeText(text, C_TEXT_AT);
-    this.memory[C_TEXT_AT + text.length] = 0;
-    return C_TEXT_AT;
+  cString(text: string): number {
+    invariant(text.length <= C_STRING_BYTES_MAX, 'a name is too long for the VM', { text });
+    this.writeText(text, C_STRING_AT);
+    this.memory[C_STRING_AT + text.length] = 0;
+    return C_STRING_AT;
   }
 
   /** Sets a field of the table at `index` to the value on top of the stack, and pops it. */
   setField(state: LuaState, index: number, name: string): void {
-    this.lua.lua_setfield(state, index, this.cText(name));
+    this.lua.lua_setfield(state, index, this.cString(name));
   }
 
   private writeText(text: string, at: number): void {
     const { memory } = this;
-    if (text.length > SHORT_BYTES) memory.write(text, at, 'latin1');
+    if (text.length > LOOP_COPY_BYTES_MAX) memory.write(text, at, 'latin1');
     else for (let i = 0; i < text.length; i++) memory[at + i] = text.charCodeAt(i);
   }
 
-  private roomFor(length: number): number {
+  private allocateTemporary(length: number): number {
     return length <= SCRATCH_BYTES ? this.scratch.from : this.lua.malloc(length);
   }
 
@@ -189,7 +189,7 @@ export class LuaVm {
   }
 
   lengthOf(textAt: number): number {
-    return this.words[(textAt - LENGTH_BEFORE_TEXT) >> 2]!;
+    return this.memoryWords[(textAt - LENGTH_BEFORE_TEXT) >> 2]!;
   }
 
   text(state: LuaState, index: number): string | undefined {
@@ -204,7 +204,7 @@ export class LuaVm {
     const length = this.lengthOf(at);
     const copy = Buffer.allocUnsafe(length);
     const { memory } = this;
-    if (length > SHORT_BYTES) memory.copy(copy, 0, at, at + length);
+    if (length > LOOP_COPY_BYTES_MAX) memory.copy(copy, 0, at, at + length);
     else for (let i = 0; i < length; i++) copy[i] = memory[at + i]!;
     return copy;
   }
@@ -220,15 +220,15 @@ export class LuaVm {
   }
 
   /** `bad argument #n to 'name' (message)` */
-  refuseArgument(state: LuaState, index: number, message: string): never {
-    this.lua.luaL_argerror(state, index, this.cText(message));
-    return unreached();
+  argumentError(state: LuaState, index: number, message: string): never {
+    this.lua.luaL_argerror(state, index, this.cString(message));
+    return unreachable();
   }
 
   /** Raises the value on top of the stack as an error. */
   raise(state: LuaState): never {
     this.lua.lua_error(state);
-    return unreached();
+    return unreachable();
   }
 
   isReadOnly(state: LuaState, index: number): boolean {
@@ -246,26 +246,26 @@ export class LuaVm {
 
   // --- what the module is given ------------------------------------------------------------------------------------
 
-  private look(): void {
+  private refreshViews(): void {
     const { buffer } = this.lua.memory;
     this.memory = Buffer.from(buffer);
-    this.words = new Uint32Array(buffer);
+    this.memoryWords = new Uint32Array(buffer);
   }
 
   private imports(module: WasmModule): Record<string, Record<string, unknown>> {
-    const given: Record<string, (...args: number[]) => unknown> = {
+    const implementations: Record<string, (...args: number[]) => unknown> = {
       invoke_vii: (call, state, argument) => this.protectedCall(call!, state!, argument!),
       _emscripten_throw_longjmp: () => {
         throw LONG_JUMP;
       },
       emscripten_resize_heap: (bytes) => this.grow(bytes! >>> 0),
       emscripten_memcpy_js: (to, from, length) => {
-        this.charge(length! / BYTES_A_STEP);
+        this.charge(length! / BYTES_PER_STEP);
         this.memory.copyWithin(to!, from!, from! + length!);
       },
       environ_sizes_get: (count, bytes) => {
-        this.words[count! >> 2] = 0;
-        this.words[bytes! >> 2] = 0;
+        this.memoryWords[count! >> 2] = 0;
+        this.memoryWords[bytes! >> 2] = 0;
         return 0;
       },
       environ_get: () => 0,
@@ -273,7 +273,8 @@ export class LuaVm {
     const imports: Record<string, Record<string, unknown>> = {};
     for (const { module: from, name } of Module.imports(module)) {
       imports[from] ??= {};
-      imports[from][name] = given[name] ?? (() => invariant(false, 'Lua asks for the world', { name }));
+      imports[from][name] =
+        implementations[name] ?? (() => invariant(false, 'Lua asks for the world', { name }));
     }
     return imports;
   }
@@ -297,38 +298,38 @@ export class LuaVm {
   private grow(bytes: number): number {
     if (bytes > this.bytesMax) throw new ScriptLimit('memory');
     const { memory } = this.lua;
-    const wanted = Math.min(this.bytesMax, Math.max(bytes, memory.buffer.byteLength + GROWTH_BYTES));
+    const wanted = Math.min(this.bytesMax, Math.max(bytes, memory.buffer.byteLength + GROW_BYTES_MIN));
     const pages = Math.ceil((wanted - memory.buffer.byteLength) / PAGE_BYTES);
-    orStop('no memory for a script that other replicas run', () => memory.grow(pages));
-    this.look();
+    orFatal('no memory for a script that other replicas run', () => memory.grow(pages));
+    this.refreshViews();
     return 1;
   }
 
-  private install(): number {
+  private installHostFunctions(): number {
     const table = this.lua.__indirect_function_table;
     const first = table.grow(this.functions.length);
-    const made = callable(this.functions);
-    made.forEach((one, at) => {
-      table.set(first + at, one);
+    const wrappers = toWasmFunctions(this.functions);
+    wrappers.forEach((wrapper, at) => {
+      table.set(first + at, wrapper);
     });
     return first;
   }
 }
 
 /** Runs `make`, and stops the process if it throws: an error on this replica alone must not become an error of the script, or the states would differ. */
-export function orStop<Result>(what: string, make: () => Result): Result {
+export function orFatal<Result>(description: string, action: () => Result): Result {
   try {
-    return make();
+    return action();
   } catch (thrown) {
-    throw thrown instanceof InvariantError ? thrown : new InvariantError(`${what}: ${thrown}`);
+    throw thrown instanceof InvariantError ? thrown : new InvariantError(`${description}: ${thrown}`);
   }
 }
 
-const OWED_MAX = 100_000;
-const FUEL_TO_START = 2_000_000_000;
+const PENDING_STEPS_MAX = 100_000;
+const STARTUP_FUEL = 2_000_000_000;
 /** Bytes that are copied for the cost of one step. */
-const BYTES_A_STEP = 32;
+const BYTES_PER_STEP = 32;
 
-function unreached(): never {
+function unreachable(): never {
   return invariant(false, 'a Lua error came back') as never;
 }

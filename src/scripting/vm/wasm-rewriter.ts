@@ -48,7 +48,7 @@ export interface Instruction {
   /** The instruction with its operands. */
   readonly bytes: Uint8Array;
   /** Offset of the next instruction. */
-  readonly next: number | undefined;
+  readonly nextOpcode: number | undefined;
   /** Number of open blocks around it, the function's own not counted. */
   readonly depth: number;
 }
@@ -59,7 +59,7 @@ export interface FunctionEdit {
   /** Code before the last `end`. */
   readonly exit: readonly number[];
   /** Code that replaces the instruction; undefined: it stays. */
-  instruction(one: Instruction): readonly number[] | undefined;
+  instruction(instruction: Instruction): readonly number[] | undefined;
 }
 
 export interface Rewrite {
@@ -71,11 +71,11 @@ export interface Rewrite {
 }
 
 const SECTION = { import: 2, global: 6, export: 7, code: 10 } as const;
-const HEAD_BYTES = 8;
+const HEADER_BYTES = 8;
 
 export function rewriteModule(module: Uint8Array, rewrite: Rewrite): Uint8Array {
-  const input = new Cursor(module, HEAD_BYTES);
-  const parts: Uint8Array[] = [module.subarray(0, HEAD_BYTES)];
+  const input = new Cursor(module, HEADER_BYTES);
+  const chunks: Uint8Array[] = [module.subarray(0, HEADER_BYTES)];
   let imported = 0;
   let firstGlobal = 0;
   while (input.at < module.length) {
@@ -87,18 +87,18 @@ export function rewriteModule(module: Uint8Array, rewrite: Rewrite): Uint8Array 
     if (id === SECTION.import) imported = countImportedFunctions(content);
     if (id === SECTION.global) {
       firstGlobal = new Cursor(content).unsigned();
-      changed = moreGlobals(content, rewrite);
+      changed = appendGlobals(content, rewrite);
     }
-    if (id === SECTION.export) changed = moreExports(content, rewrite, firstGlobal);
+    if (id === SECTION.export) changed = appendExports(content, rewrite, firstGlobal);
     if (id === SECTION.code) changed = editCode(content, imported, rewrite);
-    parts.push(Uint8Array.of(id, ...unsigned(changed.length)), changed);
+    chunks.push(Uint8Array.of(id, ...unsigned(changed.length)), changed);
   }
-  return concat(parts);
+  return concat(chunks);
 }
 
 /** Index of the first added global. */
 export function globalCount(module: Uint8Array): number {
-  const input = new Cursor(module, HEAD_BYTES);
+  const input = new Cursor(module, HEADER_BYTES);
   while (input.at < module.length) {
     const id = input.byte();
     const length = input.unsigned();
@@ -110,17 +110,17 @@ export function globalCount(module: Uint8Array): number {
 
 export function unsigned(value: number): number[] {
   const bytes: number[] = [];
-  let rest = value;
-  for (; rest > 127; rest >>>= 7) bytes.push((rest & 127) | 128);
-  bytes.push(rest);
+  let remaining = value;
+  for (; remaining > 127; remaining >>>= 7) bytes.push((remaining & 127) | 128);
+  bytes.push(remaining);
   return bytes;
 }
 
 export function signed(value: number): number[] {
   const bytes: number[] = [];
-  for (let rest = value; ; rest >>= 7) {
-    const low = rest & 127;
-    const isLast = rest >> 6 === 0 || rest >> 6 === -1;
+  for (let remaining = value; ; remaining >>= 7) {
+    const low = remaining & 127;
+    const isLast = remaining >> 6 === 0 || remaining >> 6 === -1;
     bytes.push(isLast ? low : low | 128);
     if (isLast) return bytes;
   }
@@ -129,7 +129,7 @@ export function signed(value: number): number[] {
 function countImportedFunctions(content: Uint8Array): number {
   const input = new Cursor(content);
   let functions = 0;
-  for (let left = input.unsigned(); left > 0; left--) {
+  for (let remaining = input.unsigned(); remaining > 0; remaining--) {
     input.skip(input.unsigned());
     input.skip(input.unsigned());
     invariant(input.byte() === 0, 'the module imports something else than functions');
@@ -139,7 +139,7 @@ function countImportedFunctions(content: Uint8Array): number {
   return functions;
 }
 
-function moreGlobals(content: Uint8Array, { globals }: Rewrite): Uint8Array {
+function appendGlobals(content: Uint8Array, { globals }: Rewrite): Uint8Array {
   const input = new Cursor(content);
   const count = input.unsigned() + globals.length;
   const added = globals.map(({ type }) => {
@@ -149,7 +149,7 @@ function moreGlobals(content: Uint8Array, { globals }: Rewrite): Uint8Array {
   return concat([Uint8Array.from(unsigned(count)), content.subarray(input.at), ...added]);
 }
 
-function moreExports(content: Uint8Array, { globals }: Rewrite, firstGlobal: number): Uint8Array {
+function appendExports(content: Uint8Array, { globals }: Rewrite, firstGlobal: number): Uint8Array {
   const input = new Cursor(content);
   const count = input.unsigned() + globals.length;
   const added = globals.map(({ name }, at) =>
@@ -161,44 +161,44 @@ function moreExports(content: Uint8Array, { globals }: Rewrite, firstGlobal: num
 function editCode(content: Uint8Array, imported: number, rewrite: Rewrite): Uint8Array {
   const input = new Cursor(content);
   const count = input.unsigned();
-  const parts: Uint8Array[] = [Uint8Array.from(unsigned(count))];
-  const isShown = new Uint8Array(256);
-  for (const opcode of rewrite.opcodes) isShown[opcode] = 1;
+  const chunks: Uint8Array[] = [Uint8Array.from(unsigned(count))];
+  const isWatched = new Uint8Array(256);
+  for (const opcode of rewrite.opcodes) isWatched[opcode] = 1;
   for (let at = 0; at < count; at++) {
     const length = input.unsigned();
     const body = content.subarray(input.at, input.at + length);
     input.at += length;
-    const edited = editBody(body, rewrite.edit(imported + at), isShown);
-    parts.push(Uint8Array.from(unsigned(edited.length)), edited);
+    const edited = editBody(body, rewrite.edit(imported + at), isWatched);
+    chunks.push(Uint8Array.from(unsigned(edited.length)), edited);
   }
-  return concat(parts);
+  return concat(chunks);
 }
 
-function editBody(body: Uint8Array, edit: FunctionEdit, isShown: Uint8Array): Uint8Array {
+function editBody(body: Uint8Array, edit: FunctionEdit, isWatched: Uint8Array): Uint8Array {
   const input = new Cursor(body);
   for (let groups = input.unsigned(); groups > 0; groups--) {
     input.unsigned();
     input.byte();
   }
-  const parts: Uint8Array[] = [body.subarray(0, input.at), Uint8Array.from(edit.entry)];
+  const chunks: Uint8Array[] = [body.subarray(0, input.at), Uint8Array.from(edit.entry)];
   let depth = 0;
   let copied = input.at;
   while (input.at < body.length - 1) {
     const from = input.at;
     const opcode = input.instruction();
     if (opcode === OP.end) depth--;
-    if (isShown[opcode] === 1) {
+    if (isWatched[opcode] === 1) {
       const bytes = body.subarray(from, input.at);
-      const written = edit.instruction({ opcode, bytes, next: body[input.at], depth });
-      if (written !== undefined) {
-        parts.push(body.subarray(copied, from), Uint8Array.from(written));
+      const replacement = edit.instruction({ opcode, bytes, nextOpcode: body[input.at], depth });
+      if (replacement !== undefined) {
+        chunks.push(body.subarray(copied, from), Uint8Array.from(replacement));
         copied = input.at;
       }
     }
     if (opcode >= OP.block && opcode <= OP.if) depth++;
   }
-  parts.push(body.subarray(copied, input.at), Uint8Array.from(edit.exit), Uint8Array.of(OP.end));
-  return concat(parts);
+  chunks.push(body.subarray(copied, input.at), Uint8Array.from(edit.exit), Uint8Array.of(OP.end));
+  return concat(chunks);
 }
 
 class Cursor {
@@ -229,11 +229,11 @@ class Cursor {
     const opcode = this.byte();
     const operands = OPERANDS[opcode]!;
     if (operands < FIXED) {
-      for (let left = operands; left > 0; left--) while (this.byte() > 127);
+      for (let remaining = operands; remaining > 0; remaining--) while (this.byte() > 127);
     } else if (operands !== SPECIAL) {
       this.at += operands - FIXED;
     } else if (opcode === 0x0e) {
-      for (let left = this.unsigned() + 1; left > 0; left--) this.unsigned();
+      for (let remaining = this.unsigned() + 1; remaining > 0; remaining--) this.unsigned();
     } else {
       // Saturating conversions have no operands; the others copy or fill memory.
       const kind = this.unsigned();
@@ -259,12 +259,12 @@ OPERANDS[0x44] = FIXED + 8;
 OPERANDS[0x0e] = SPECIAL;
 OPERANDS[0xfc] = SPECIAL;
 
-function concat(parts: readonly Uint8Array[]): Uint8Array {
-  const all = new Uint8Array(parts.reduce((sum, { length }) => sum + length, 0));
+function concat(chunks: readonly Uint8Array[]): Uint8Array {
+  const all = new Uint8Array(chunks.reduce((sum, { length }) => sum + length, 0));
   let at = 0;
-  for (const part of parts) {
-    all.set(part, at);
-    at += part.length;
+  for (const chunk of chunks) {
+    all.set(chunk, at);
+    at += chunk.length;
   }
   return all;
 }

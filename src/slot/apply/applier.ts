@@ -15,14 +15,14 @@ import { FEATURE_LEVEL } from '../../cluster/features.js';
 import type { Binlog, BinlogEntry } from '../../storage/binlog/binlog.js';
 import { invariant } from '../../util/assert.js';
 import { Queue } from '../../util/queue.js';
-import type { Pace } from '../model/long-running-commands.js';
+import type { LoopControl } from '../model/long-running-commands.js';
 import type { StateMachine } from '../model/state-machine.js';
 import type { Loader } from '../state/pool/loader.js';
 import type { SlotState } from '../state/slot-state.js';
-import { EntryRun, type RunHost } from './entry-execution.js';
+import { EntryExecution, type ExecutionHooks } from './entry-execution.js';
 
 /** The slot (slot.ts) as its applier sees it. */
-export interface ApplierHost<R> extends Pace {
+export interface ApplierDeps<R> extends LoopControl {
   readonly replicaId: number;
   readonly disks: {
     readonly binlog: Pick<Binlog, 'read'>;
@@ -35,30 +35,30 @@ export interface ApplierHost<R> extends Pace {
   /** Called before the applier works on an entry. False: not in this turn of the event loop; a later turn is arranged. */
   mayApply(): boolean;
   /** Called when the entry is applied. `run` is set for commands. */
-  entryApplied(entry: BinlogEntry, run: EntryRun<R> | undefined): void;
+  onEntryApplied(entry: BinlogEntry, execution: EntryExecution<R> | undefined): void;
   /** Called when the entry is both committed and applied. */
-  entrySettled(entry: BinlogEntry): void;
+  onEntrySettled(entry: BinlogEntry): void;
   wake(): void;
   /** Continues in the next turn, after the other slots. */
   wakeLast(): void;
-  fatal(why: unknown): void;
+  fatal(error: unknown): void;
 }
 
 /** The clients' side of an entry that is being applied (serving.ts). */
 export interface ApplyListener<R> {
   /** What to do around the entry's commands on this replica. `isCommitted` is false when the entry is applied early. */
-  around(entry: BinlogEntry, isCommitted: boolean): RunHost<R> | undefined;
+  hooksFor(entry: BinlogEntry, isCommitted: boolean): ExecutionHooks<R> | undefined;
   /** Whether any client listens to events of the keys that the entry changes. */
-  isFollowed(entry: BinlogEntry): boolean;
+  keyspaceEventsEnabled(entry: BinlogEntry): boolean;
   /** Called when a part of an entry is applied. */
-  partApplied(): void;
+  onPartialApply(): void;
 }
 
 /** Bytes of the log that are read at a time when a rolled back state catches up. */
 const REPLAY_BYTES = 1 << 20;
 
 /** A place in the log. */
-export interface LogPlace {
+export interface LogPosition {
   readonly index: number;
   readonly term: number;
 }
@@ -76,21 +76,21 @@ export class Applier<R> {
   private written = new Queue<BinlogEntry>();
   /** Entries read from the binlog, up to settledIndex. */
   private replayed = new Queue<BinlogEntry>();
-  private current: { readonly entry: BinlogEntry; readonly run: EntryRun<R> } | undefined;
+  private current: { readonly entry: BinlogEntry; readonly execution: EntryExecution<R> } | undefined;
   /** A load from engine or binlog is under way. */
   private loading = false;
 
   constructor(
-    at: LogPlace,
+    applied: LogPosition,
     private readonly state: SlotState,
-    private readonly machine: StateMachine<R>,
+    private readonly stateMachine: StateMachine<R>,
     private readonly loader: Loader,
-    private readonly host: ApplierHost<R>,
+    private readonly deps: ApplierDeps<R>,
   ) {
-    this.index = at.index;
-    this.term = at.term;
-    this.settledIndex = at.index;
-    this.settledTerm = at.term;
+    this.index = applied.index;
+    this.term = applied.term;
+    this.settledIndex = applied.index;
+    this.settledTerm = applied.term;
   }
 
   /** True while an entry is partly applied. */
@@ -114,7 +114,7 @@ export class Applier<R> {
   }
 
   /** The newest entry of which the state has any part. */
-  get reached(): LogPlace {
+  get latestStarted(): LogPosition {
     return this.current?.entry ?? this;
   }
 
@@ -124,32 +124,32 @@ export class Applier<R> {
 
   /** Entries of an async group, which may be applied before they are committed. */
   addWritten(entries: readonly BinlogEntry[]): void {
-    const isLate = (this.written.last?.index ?? 0) > entries[0]!.index;
+    const isOutOfOrder = (this.written.last?.index ?? 0) > entries[0]!.index;
     // A committed entry may have been applied before this call.
     for (const entry of entries) if (entry.index > this.index) this.written.push(entry);
     // Batches may be reported out of order. Without sorting, the queue would be stuck until its entries are committed.
-    if (isLate) this.written = new Queue([...this.written].sort((a, b) => a.index - b.index));
+    if (isOutOfOrder) this.written = new Queue([...this.written].sort((a, b) => a.index - b.index));
   }
 
   /** Called when the replica leads no more: nothing new is applied early. */
-  forgetWritten(): void {
+  clearWritten(): void {
     this.written.clear();
   }
 
-  turn(): void {
+  applyAvailable(): void {
     for (let isFirst = true; !this.loading; isFirst = false) {
       this.settle();
-      const entry = this.current?.entry ?? this.next();
-      if (entry === undefined || (isFirst && !this.host.mayApply())) return;
+      const entry = this.current?.entry ?? this.nextEntry();
+      if (entry === undefined || (isFirst && !this.deps.mayApply())) return;
       if (entry.kind === 'command' && !this.runCommands(entry)) return;
-      this.finish(entry);
-      if (!this.isIdle && this.host.isTurnSpent()) return this.host.wakeLast();
+      this.finishEntry(entry);
+      if (!this.isIdle && this.deps.shouldYield()) return this.deps.wakeLast();
     }
   }
 
   /** The state was replaced by the state after this entry, which is committed. */
-  jumpTo({ index, term }: LogPlace): void {
-    this.restart({ index, term });
+  resetToSnapshot({ index, term }: LogPosition): void {
+    this.resetTo({ index, term });
     this.committed.clear();
     this.written.clear();
     this.settledIndex = index;
@@ -157,18 +157,18 @@ export class Applier<R> {
   }
 
   /** The state was replaced by an older one: settled entries after `place` are applied again. */
-  goBackTo(place: LogPlace): void {
-    this.restart(place);
+  rollBackTo(position: LogPosition): void {
+    this.resetTo(position);
   }
 
   /** Drops the present run. Its changes don't matter, as the state will be replaced. */
-  dropRun(): void {
-    if (this.current !== undefined) this.loader.ended(this.current.run);
+  abortExecution(): void {
+    if (this.current !== undefined) this.loader.release(this.current.execution);
     this.current = undefined;
   }
 
-  private restart({ index, term }: LogPlace): void {
-    this.dropRun();
+  private resetTo({ index, term }: LogPosition): void {
+    this.abortExecution();
     this.replayed.clear();
     this.index = index;
     this.term = term;
@@ -185,18 +185,18 @@ export class Applier<R> {
     invariant(entry.index === settledIndex + 1, 'committed out of order', { settledIndex, got: entry.index });
     this.settledIndex = entry.index;
     this.settledTerm = entry.term;
-    this.host.entrySettled(entry);
+    this.deps.onEntrySettled(entry);
   }
 
-  private next(): BinlogEntry | undefined {
+  private nextEntry(): BinlogEntry | undefined {
     if (this.isCatchingUp) return this.nextReplayed();
     const isIdle = this.committed.length === 0 && this.written.length === 0;
-    return isIdle || this.host.mustWaitToApply() ? undefined : (this.committed.first ?? this.nextWritten());
+    return isIdle || this.deps.mustWaitToApply() ? undefined : (this.committed.first ?? this.nextWritten());
   }
 
   private nextWritten(): BinlogEntry | undefined {
     const entry = this.written.first;
-    return entry?.index === this.index + 1 && !this.host.disks.checkpointer.isUncommittedFull
+    return entry?.index === this.index + 1 && !this.deps.disks.checkpointer.isUncommittedFull
       ? entry
       : undefined;
   }
@@ -206,79 +206,80 @@ export class Applier<R> {
     const entry = this.replayed.first;
     if (entry !== undefined) return entry;
     this.loading = true;
-    this.readSettled(this.index + 1).catch((why) => this.host.fatal(why));
+    this.readSettled(this.index + 1).catch((error) => this.deps.fatal(error));
     return undefined;
   }
 
   private async readSettled(from: number): Promise<void> {
-    const entries = await this.host.disks.binlog.read(this.host.replicaId, from, REPLAY_BYTES);
+    const entries = await this.deps.disks.binlog.read(this.deps.replicaId, from, REPLAY_BYTES);
     this.loading = false;
     // The state may have been replaced again meanwhile.
     if (this.index + 1 === from && this.isCatchingUp) {
       invariant(entries[0]?.index === from, 'a settled entry is not in the log', { from });
       this.replayed = new Queue(entries.filter(({ index }) => index <= this.settledIndex));
     }
-    this.host.wake();
+    this.deps.wake();
   }
 
   /** Runs the entry's commands. False when they must wait for a load or for the next turn. */
   private runCommands(entry: BinlogEntry): boolean {
-    this.current ??= { entry, run: this.begin(entry) };
-    const { run } = this.current;
-    if (run.entry.rules > FEATURE_LEVEL) return this.refuseToGuess(entry.index, run.entry.rules);
-    const needs = run.go();
+    this.current ??= { entry, execution: this.startExecution(entry) };
+    const { execution } = this.current;
+    if (execution.entry.featureLevel > FEATURE_LEVEL)
+      return this.failOnUnknownFeatureLevel(entry.index, execution.entry.featureLevel);
+    const needs = execution.resume();
     if (needs === undefined) return true;
-    this.host.serving.partApplied();
+    this.deps.serving.onPartialApply();
     if (needs.length === 0) {
-      this.host.wakeLast();
+      this.deps.wakeLast();
       return false;
     }
     this.loading = true;
-    void this.loader.load(needs, run.ranges, run).then(() => {
+    void this.loader.load(needs, execution.progress, execution).then(() => {
       this.loading = false;
-      this.host.wake();
+      this.deps.wake();
     });
     return false;
   }
 
   /** Stops applying: a result that differs from the other replicas' would be worse than none. */
-  private refuseToGuess(index: number, level: number): false {
+  private failOnUnknownFeatureLevel(index: number, level: number): false {
     // From now on nothing is applied.
     this.loading = true;
-    const what = `entry ${index} is of feature level ${level}, this build knows ${FEATURE_LEVEL}`;
-    this.host.fatal(new Error(`${what}: start this node with the newer version that the cluster runs`));
+    const detail = `entry ${index} is of feature level ${level}, this build knows ${FEATURE_LEVEL}`;
+    this.deps.fatal(new Error(`${detail}: start this node with the newer version that the cluster runs`));
     return false;
   }
 
-  private begin(entry: BinlogEntry): EntryRun<R> {
-    const { host, state, machine } = this;
+  private startExecution(entry: BinlogEntry): EntryExecution<R> {
+    const { deps, state, stateMachine } = this;
     const isCommitted = entry.index <= this.settledIndex || this.committed.length > 0;
-    const around = host.serving.around(entry, isCommitted);
-    return new EntryRun(
+    const hooks = deps.serving.hooksFor(entry, isCommitted);
+    return new EntryExecution(
       state,
-      machine,
+      stateMachine,
       entry.data,
       entry.index,
-      host,
-      around,
-      host.serving.isFollowed(entry),
+      deps,
+      hooks,
+      deps.serving.keyspaceEventsEnabled(entry),
     );
   }
 
-  private finish(entry: BinlogEntry): void {
+  private finishEntry(entry: BinlogEntry): void {
     const { index, term } = entry;
     invariant(index === this.index + 1, 'applied out of order', { at: this.index, got: index });
-    const run = this.current?.run;
-    if (run !== undefined) this.loader.ended(run);
+    const execution = this.current?.execution;
+    if (execution !== undefined) this.loader.release(execution);
     this.current = undefined;
     // Writes that waited for an entry of the leader's own term may now be stamped.
-    if (term !== this.term) this.host.wake();
+    if (term !== this.term) this.deps.wake();
     this.index = index;
     this.term = term;
     if (this.replayed.first === entry) this.replayed.shift();
     // `written` may hold this entry even if it was taken from another queue.
     while ((this.written.first?.index ?? Number.POSITIVE_INFINITY) <= index) this.written.shift();
     this.settle();
-    this.host.entryApplied(entry, run);
+    this.deps.onEntryApplied(entry, execution);
   }
 }

@@ -1,7 +1,7 @@
 /**
  * Applies one entry to a slot's state: a resumable run, because any access may be a page fault.
  *
- * `go` works as far as memory allows and returns what it lacks; after the load it is called again and goes on at the same
+ * `resume` works as far as memory allows and returns what it lacks; after the load it is called again and goes on at the same
  * command, whose effects begin anew. Commands already published stay published: they are done. Everything here depends
  * on the entry and the state alone, so that every replica ends up the same.
  */
@@ -9,12 +9,12 @@
 import { RANGE_CHECK_LEVEL } from '../../cluster/features.js';
 import { type Random, seededRandom } from '../../runtime/random.js';
 import { invariant } from '../../util/assert.js';
-import { changesInterval, type Step } from '../model/internal-commands.js';
-import { keyOf, nameOf } from '../model/key-encoding.js';
-import { argumentsOf, type CommandEntry, decodeEntry } from '../model/log-entry.js';
-import { Announcements, type Pace } from '../model/long-running-commands.js';
-import { hasKey, textOf } from '../model/position.js';
-import { type CommandGroup, type Group, keysOf } from '../model/request-body.js';
+import { changesInterval, type InternalCommand } from '../model/internal-commands.js';
+import { fromKeyName, toKeyName } from '../model/key-encoding.js';
+import { argumentCountOf, type CommandEntry, decodeEntry } from '../model/log-entry.js';
+import { type LoopControl, StallAnnouncer } from '../model/long-running-commands.js';
+import { containsKey, formatInterval } from '../model/position.js';
+import { type CommandBatch, keysOfBody, type RequestBody } from '../model/request-body.js';
 import type { StateMachine } from '../model/state-machine.js';
 import {
   ANY_KEY,
@@ -25,23 +25,23 @@ import {
   type WriteContext,
 } from '../model/txn.js';
 import { bodyCount } from '../model/value-body.js';
-import type { Due } from '../state/expiry/expiry-window.js';
-import { isDue } from '../state/keyspace.js';
+import type { ExpiryEntry } from '../state/expiry/expiry-window.js';
+import { hasExpired } from '../state/keyspace.js';
 import { expiresWithFields, expiryOf } from '../state/pool/cached-record.js';
-import { RangeCache } from '../state/scan/scan-index-loader.js';
+import { LoadProgress } from '../state/scan/scan-index-loader.js';
 import type { SlotState } from '../state/slot-state.js';
-import { type Lives, WriteTxn } from '../state/write-txn.js';
+import { type GenerationCounter, WriteTxn } from '../state/write-txn.js';
 
-/** Most expired keys that one entry removes. All replicas must agree on it, and on `dueMost`: a change needs a new feature level. */
-const DUE_REMOVED_MAX = 1000;
+/** Most expired keys that one entry removes. All replicas must agree on it, and on `expiryLimit`: a change needs a new feature level. */
+const EXPIRED_PER_ENTRY_MAX = 1000;
 
 /** A hook that the replica which proposed an entry runs before each of its groups; other replicas have none. */
-export interface RunHost<R> {
+export interface ExecutionHooks<R> {
   /** Runs right before the group's first command. May throw PageFault: then it is asked again. */
-  before(run: EntryRun<R>, group: number): void;
+  beforeBody(execution: EntryExecution<R>, bodyIndex: number): void;
 }
 
-export class EntryRun<R> {
+export class EntryExecution<R> {
   readonly entry: CommandEntry;
   /** Replies so far, one list for each group. */
   readonly replies: R[][];
@@ -49,94 +49,94 @@ export class EntryRun<R> {
   readonly notices: Notice[] = [];
   /** The session that sent these commands, where `before` knows it. */
   writer = '';
-  readonly ranges = new RangeCache();
+  readonly progress = new LoadProgress();
   /** Number of expired keys that were removed. */
-  expired = 0;
+  expiredKeys = 0;
   /** Number of expired hash fields that were removed. */
   expiredFields = 0;
   /** The run loads the entry's keys, then removes expired keys, then applies the groups. */
   private phase: 'keys' | 'due' | 'groups' = 'keys';
   /** Expiries that were taken out of the index, to be removed. */
-  private due: readonly Due[] | undefined;
+  private due: readonly ExpiryEntry[] | undefined;
   /** How many of them are done. */
   private removed = 0;
   /** Fields that this entry may still remove. */
   private fieldsLeft = 0;
-  private group = 0;
+  private bodyIndex = 0;
   /** Commands of the current lone group that are done. */
-  private command = 0;
+  private commandIndex = 0;
   /** Number of the entry's commands before the current group: a command's position seeds its random numbers. */
-  private before = 0;
-  private readonly lives: Lives;
+  private commandsBefore = 0;
+  private readonly generations: GenerationCounter;
   /** Replies of the current lone group so far. */
-  private lone: R[] | undefined;
+  private pipelinedReplies: R[] | undefined;
   /** One transaction, used for all commands and groups in turn. */
   private txn: WriteTxn | undefined;
-  private readonly announcements: Announcements;
+  private readonly stallAnnouncer: StallAnnouncer;
   /** Arguments since the clock was last read. */
-  private unclocked = 0;
+  private argumentsSinceClockCheck = 0;
 
   constructor(
     private readonly state: SlotState,
-    private readonly machine: StateMachine<R>,
+    private readonly stateMachine: StateMachine<R>,
     data: Buffer,
     private readonly index: number,
-    private readonly pace: Pace = UNHURRIED,
-    private readonly host?: RunHost<R>,
+    private readonly loopControl: LoopControl = NEVER_YIELD,
+    private readonly hooks?: ExecutionHooks<R>,
     /** Whether any client listens to events of the keys that are changed. */
-    private readonly isFollowed = false,
+    private readonly keyspaceEventsEnabled = false,
   ) {
-    this.announcements = new Announcements(pace, machine.weight);
+    this.stallAnnouncer = new StallAnnouncer(loopControl, stateMachine.weight);
     this.entry = decodeEntry(data);
-    this.replies = new Array(this.entry.groups.length);
-    this.lives = { index: index + state.own.livesBefore, made: 0 };
+    this.replies = new Array(this.entry.bodies.length);
+    this.generations = { index: index + state.ownership.generationOffset, allocated: 0 };
   }
 
   /**
    * Returns undefined when the whole entry is applied, else what must be loaded before the next call. The list is empty when only the turn
    * of the event loop is used up, or an announcement to peers must be sent first.
    */
-  go(): readonly PageNeed[] | undefined {
+  resume(): readonly PageNeed[] | undefined {
     try {
-      if (this.phase === 'keys') this.needKeys();
-      if (this.phase === 'due') this.removeDue();
-      const { groups } = this.entry;
-      while (this.group < groups.length) {
-        if (this.announcements.mustWait(this.group, groups[this.group]!)) return NOTHING;
-        this.applyGroup(groups[this.group]!);
-        if (this.group < groups.length && this.isTurnSpent()) return NOTHING;
+      if (this.phase === 'keys') this.prefetchKeys();
+      if (this.phase === 'due') this.removeExpired();
+      const { bodies } = this.entry;
+      while (this.bodyIndex < bodies.length) {
+        if (this.stallAnnouncer.mustWait(this.bodyIndex, bodies[this.bodyIndex]!)) return NO_NEEDS;
+        this.applyBody(bodies[this.bodyIndex]!);
+        if (this.bodyIndex < bodies.length && this.shouldYield()) return NO_NEEDS;
       }
       return undefined;
-    } catch (thrown) {
-      if (thrown instanceof PageFault) return thrown.needs;
-      throw thrown;
+    } catch (error) {
+      if (error instanceof PageFault) return error.needs;
+      throw error;
     }
   }
 
   /** Reading the clock costs as much as a tenth of a small command, so it is read after some arguments, whatever commands they belong to. */
-  private isTurnSpent(): boolean {
-    this.unclocked += this.announcements.weight;
-    if (this.unclocked < CLOCKED_ARGUMENTS) return false;
-    this.unclocked = 0;
-    return this.pace.isTurnSpent();
+  private shouldYield(): boolean {
+    this.argumentsSinceClockCheck += this.stallAnnouncer.weight;
+    if (this.argumentsSinceClockCheck < ARGUMENTS_PER_CLOCK_CHECK) return false;
+    this.argumentsSinceClockCheck = 0;
+    return this.loopControl.shouldYield();
   }
 
   /** Names all keys of the entry at once, so that cold ones cost one load and not one each. */
-  private needKeys(): void {
+  private prefetchKeys(): void {
     this.phase = 'due';
-    if (this.state.holdsAll) return;
+    if (this.state.isFullyCached) return;
     const needs: PageNeed[] = [];
-    for (const group of this.entry.groups) {
-      for (const key of keysOf(group, this.machine)) {
-        if (this.state.find(nameOf(key)) === undefined) needs.push({ kind: 'record', key });
+    for (const body of this.entry.bodies) {
+      for (const key of keysOfBody(body, this.stateMachine)) {
+        if (this.state.find(toKeyName(key)) === undefined) needs.push({ kind: 'record', key });
       }
     }
     if (needs.length > 0) throw new PageFault(needs);
   }
 
-  private removeDue(): void {
-    this.due ??= this.takeDue();
-    for (; this.removed < this.due.length; this.removed++) this.removeOne(this.due[this.removed]!);
+  private removeExpired(): void {
+    this.due ??= this.takeExpired();
+    for (; this.removed < this.due.length; this.removed++) this.expireKey(this.due[this.removed]!);
     this.phase = 'groups';
   }
 
@@ -144,13 +144,13 @@ export class EntryRun<R> {
    * Removes an expired key or, if only fields of it have expired, as many of them as this entry may still remove; the others stay due. This
    * doesn't count as a touch for WATCH, whose token already has the time of expiry (state/watches.ts).
    */
-  private removeOne(due: Due): void {
+  private expireKey(due: ExpiryEntry): void {
     const { name } = due;
     const cached = this.state.find(name);
-    if (cached === undefined) throw new PageFault([{ kind: 'record', key: keyOf(name) }]);
-    const diesMs = cached === 'absent' ? undefined : expiryOf(cached.record);
-    if (isDue(diesMs, this.entry.timeMs)) {
-      this.expired++;
+    if (cached === undefined) throw new PageFault([{ kind: 'record', key: fromKeyName(name) }]);
+    const expiresAtMs = cached === 'absent' ? undefined : expiryOf(cached.record);
+    if (hasExpired(expiresAtMs, this.entry.timeMs)) {
+      this.expiredKeys++;
       const record = cached === 'absent' ? undefined : cached.record;
       if (typeof record === 'object' && record.kind === 'hash' && expiresWithFields(record)) {
         this.expiredFields += bodyCount(record.body);
@@ -159,9 +159,9 @@ export class EntryRun<R> {
       } else this.notify(name, 'x', 'expired');
       return this.state.publish(name, undefined);
     }
-    if (this.fieldsLeft === 0) return this.state.expiry.added(due);
-    const txn = this.newTxn();
-    const removed = txn.removeDeadFields(keyOf(name), this.fieldsLeft);
+    if (this.fieldsLeft === 0) return this.state.expiry.add(due);
+    const txn = this.resetTxn();
+    const removed = txn.removeExpiredFields(fromKeyName(name), this.fieldsLeft);
     txn.commit(false);
     const { fieldsLeft } = this;
     invariant(removed <= fieldsLeft, 'an entry removes more fields than it may', { removed, fieldsLeft });
@@ -171,20 +171,20 @@ export class EntryRun<R> {
   }
 
   private notify(name: string, eventClass: string, event: string): void {
-    if (this.isFollowed) this.notices.push({ key: keyOf(name), eventClass, event });
+    if (this.keyspaceEventsEnabled) this.notices.push({ key: fromKeyName(name), eventClass, event });
   }
 
-  private takeDue(): readonly Due[] {
-    const { expiry, own, judgeDue } = this.state;
-    const { timeMs, groups } = this.entry;
-    const [first] = groups;
-    const movesKeys = first?.kind === 'step' && changesInterval(first.step);
-    if (!this.state.usesExpiry || expiry.nextMs > timeMs || own.mergeTarget !== undefined || movesKeys)
+  private takeExpired(): readonly ExpiryEntry[] {
+    const { expiry, ownership, classifyExpiry } = this.state;
+    const { timeMs, bodies } = this.entry;
+    const [first] = bodies;
+    const movesKeys = first?.kind === 'step' && changesInterval(first.command);
+    if (!this.state.usesExpiry || expiry.nextMs > timeMs || ownership.mergeTarget !== undefined || movesKeys)
       return [];
-    this.fieldsLeft = this.dueMost;
-    const { due, unknown, behind } = expiry.takeDue(timeMs, this.fieldsLeft, judgeDue);
-    const needs = unknown.map(({ name }): PageNeed => ({ kind: 'record', key: keyOf(name) }));
-    if (behind) needs.push({ kind: 'expiries' });
+    this.fieldsLeft = this.expiryLimit;
+    const { due, unknown, needsLoad } = expiry.takeDue(timeMs, this.fieldsLeft, classifyExpiry);
+    const needs = unknown.map(({ name }): PageNeed => ({ kind: 'record', key: fromKeyName(name) }));
+    if (needsLoad) needs.push({ kind: 'expiries' });
     if (needs.length > 0) throw new PageFault(needs);
     return due;
   }
@@ -193,120 +193,127 @@ export class EntryRun<R> {
    * Most keys that an entry with commands removes. Clients wait for it, so since feature level 2 it removes no more keys than it has arguments. That is
    * more than it can set to expire, so the number of expired keys never grows, however busy the slot is.
    */
-  private get dueMost(): number {
-    const { rules, groups } = this.entry;
-    if (rules < 2 || groups.length === 0) return DUE_REMOVED_MAX;
-    const argumentCount = groups.reduce((sum, group) => sum + argumentsOf(group), 0);
-    return Math.min(argumentCount, DUE_REMOVED_MAX);
+  private get expiryLimit(): number {
+    const { featureLevel, bodies } = this.entry;
+    if (featureLevel < 2 || bodies.length === 0) return EXPIRED_PER_ENTRY_MAX;
+    const argumentCount = bodies.reduce((sum, body) => sum + argumentCountOf(body), 0);
+    return Math.min(argumentCount, EXPIRED_PER_ENTRY_MAX);
   }
 
-  private applyGroup(group: Group): void {
-    if (this.command === 0) {
-      if (this.state.own.isLogged && this.entry.rules >= RANGE_CHECK_LEVEL) this.assertInRange(group);
-      this.host?.before(this, this.group);
+  private applyBody(body: RequestBody): void {
+    if (this.commandIndex === 0) {
+      if (this.state.ownership.isLogged && this.entry.featureLevel >= RANGE_CHECK_LEVEL)
+        this.assertInRange(body);
+      this.hooks?.beforeBody(this, this.bodyIndex);
     }
-    const replies = this.applied(group);
-    if (group.kind !== 'step' && replies.length !== group.commands.length)
-      invariant(false, 'commands and replies differ in number', { index: this.index, group: this.group });
-    this.replies[this.group] = replies;
-    this.before += replies.length;
-    this.group++;
-    this.command = 0;
-    this.lone = undefined;
+    const replies = this.executeBody(body);
+    if (body.kind !== 'step' && replies.length !== body.commands.length)
+      invariant(false, 'commands and replies differ in number', { index: this.index, group: this.bodyIndex });
+    this.replies[this.bodyIndex] = replies;
+    this.commandsBefore += replies.length;
+    this.bodyIndex++;
+    this.commandIndex = 0;
+    this.pipelinedReplies = undefined;
   }
 
   /** The leader has checked the same keys (requests/range-check.ts). A write to another slot's key would be acknowledged and then lost. */
-  private assertInRange(group: Group): void {
-    const { range, own, options } = this.state;
-    for (const key of keysOf(group, this.machine)) {
-      if (own.mergeTarget === undefined && hasKey(range, key)) continue;
-      const fields = { groupId: options.groupId, index: this.index, range: textOf(range) };
+  private assertInRange(body: RequestBody): void {
+    const { range, ownership, options } = this.state;
+    for (const key of keysOfBody(body, this.stateMachine)) {
+      if (ownership.mergeTarget === undefined && containsKey(range, key)) continue;
+      const fields = { groupId: options.groupId, index: this.index, range: formatInterval(range) };
       invariant(false, 'a log entry names a key that the slot does not own', fields);
     }
   }
 
-  private applied(group: Group): R[] {
-    if (group.kind === 'step') return [this.applyStep(group.step)];
-    return group.kind === 'atomic' ? this.applyAtomic(group) : this.applyLone(group);
+  private executeBody(body: RequestBody): R[] {
+    if (body.kind === 'step') return [this.applyInternal(body.command)];
+    return body.kind === 'atomic' ? this.applyAtomic(body) : this.applyPipelined(body);
   }
 
-  private applyStep(step: Step): R {
-    const txn = this.newTxn();
-    const reply = this.machine.applyStep(txn, step);
+  private applyInternal(command: InternalCommand): R {
+    const txn = this.resetTxn();
+    const reply = this.stateMachine.applyInternal(txn, command);
     this.publish(txn);
-    this.ranges.announcedEntries = 0;
+    this.progress.announcedEntries = 0;
     return reply;
   }
 
-  private applyLone(group: CommandGroup): R[] {
-    this.lone ??= new Array<R>(group.commands.length);
-    while (this.command < group.commands.length) {
-      const txn = this.newTxn();
-      const { reply, failed } = this.machine.apply(
+  private applyPipelined(batch: CommandBatch): R[] {
+    this.pipelinedReplies ??= new Array<R>(batch.commands.length);
+    while (this.commandIndex < batch.commands.length) {
+      const txn = this.resetTxn();
+      const { reply, failed } = this.stateMachine.apply(
         txn,
-        group.commands[this.command]!,
-        this.context(group, this.command),
+        batch.commands[this.commandIndex]!,
+        this.context(batch, this.commandIndex),
       );
       if (!failed) this.publish(txn);
-      this.lone[this.command++] = reply;
-      this.ranges.announcedEntries = 0;
+      this.pipelinedReplies[this.commandIndex++] = reply;
+      this.progress.announcedEntries = 0;
     }
-    return this.lone;
+    return this.pipelinedReplies;
   }
 
-  private applyAtomic(group: CommandGroup): R[] {
-    const txn = this.newTxn();
-    const replies = runAtomic(txn, group, this.machine, (position) => this.context(group, position));
+  private applyAtomic(batch: CommandBatch): R[] {
+    const txn = this.resetTxn();
+    const replies = runAtomic(txn, batch, this.stateMachine, (position) => this.context(batch, position));
     this.publish(txn);
-    this.ranges.announcedEntries = 0;
+    this.progress.announcedEntries = 0;
     return replies;
   }
 
   private publish(txn: WriteTxn): void {
     txn.commit();
-    if (txn.notices.length > 0) for (const notice of txn.notices) this.notices.push(this.signed(notice));
+    if (txn.notices.length > 0) for (const notice of txn.notices) this.notices.push(this.withWriter(notice));
   }
 
-  private signed(notice: Notice): Notice {
+  private withWriter(notice: Notice): Notice {
     const isByWriter = this.writer !== '' && 'event' in notice && notice !== ANY_KEY;
     return isByWriter ? { ...notice, writer: this.writer } : notice;
   }
 
-  private newTxn(): WriteTxn {
-    this.txn ??= new WriteTxn(this.state, this.entry.timeMs, this.ranges, this.lives, this.isFollowed);
-    this.txn.begin();
+  private resetTxn(): WriteTxn {
+    this.txn ??= new WriteTxn(
+      this.state,
+      this.entry.timeMs,
+      this.progress,
+      this.generations,
+      this.keyspaceEventsEnabled,
+    );
+    this.txn.reset();
     return this.txn;
   }
 
-  private context({ users }: CommandGroup, position: number): WriteContext {
-    return new CommandContext(this.entry, this.index, this.before + position, users?.[position]);
+  private context({ users }: CommandBatch, position: number): WriteContext {
+    return new CommandContext(this.entry, this.index, this.commandsBefore + position, users?.[position]);
   }
 }
 
 /** Runs all commands on one transaction, which is not published yet. A command that fails leaves no changes in it. */
 export function runAtomic<R>(
   txn: WriteTxn,
-  { commands }: CommandGroup,
-  machine: StateMachine<R>,
+  { commands }: CommandBatch,
+  stateMachine: StateMachine<R>,
   contextOf: (position: number) => WriteContext,
 ): R[] {
-  machine.begin?.(commands.length);
+  stateMachine.beginTransaction?.(commands.length);
   return commands.map((argv, position) => {
-    const back = txn.savepoint();
-    const { reply, failed } = machine.apply(txn, argv, contextOf(position));
-    if (failed) back();
+    const rollBack = txn.savepoint();
+    const { reply, failed } = stateMachine.apply(txn, argv, contextOf(position));
+    if (failed) rollBack();
     return reply;
   });
 }
 
-const NOTHING: readonly PageNeed[] = [];
+const NO_NEEDS: readonly PageNeed[] = [];
 /** The clock is read after this many arguments: some dozen microseconds of work. */
-const CLOCKED_ARGUMENTS = 32;
+const ARGUMENTS_PER_CLOCK_CHECK = 32;
 /** The pace when nothing else needs the event loop. */
-const UNHURRIED: Pace = { isTurnSpent: () => false, announceBusy: () => {} };
+const NEVER_YIELD: LoopControl = { shouldYield: () => false, announceStall: () => {} };
 
 class CommandContext implements WriteContext {
-  private dice: Random | undefined;
+  private rng: Random | undefined;
 
   constructor(
     private readonly entry: CommandEntry,
@@ -319,14 +326,14 @@ class CommandContext implements WriteContext {
     return this.entry.timeMs;
   }
 
-  get rules(): number {
-    return this.entry.rules;
+  get featureLevel(): number {
+    return this.entry.featureLevel;
   }
 
   /** Made when it is first used: most commands need no random numbers. */
   get random(): Random {
     const { seedHigh, seedLow } = this.entry;
-    this.dice ??= seededRandom(seedHigh, seedLow, this.position);
-    return this.dice;
+    this.rng ??= seededRandom(seedHigh, seedLow, this.position);
+    return this.rng;
   }
 }

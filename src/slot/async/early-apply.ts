@@ -12,14 +12,14 @@ import type { BinlogEntry, BinlogRecord } from '../../storage/binlog/binlog.js';
 import type { Engine } from '../../storage/engine/engine.js';
 import { invariant } from '../../util/assert.js';
 import { pushAll } from '../../util/lists.js';
-import type { Applier, LogPlace } from '../apply/applier.js';
+import type { Applier, LogPosition } from '../apply/applier.js';
 import type { Checkpointer } from '../checkpoint/checkpointer.js';
 import type { Freezer } from '../checkpoint/freezer.js';
 import type { StoredState } from '../checkpoint/stored-states.js';
-import { keysOf } from '../model/request-body.js';
+import { keysOfBody } from '../model/request-body.js';
 import type { SlotClock } from '../model/slot-clock.js';
 import type { StateMachine } from '../model/state-machine.js';
-import { loadResident, noResident, type Resident } from '../state/pool/resident.js';
+import { emptyResidentState, loadResidentState, type ResidentState } from '../state/pool/resident.js';
 import type { SlotState } from '../state/slot-state.js';
 import { type LostWriteCount, LostWrites } from './lost-writes.js';
 import type { SaveBatch } from './save-batch.js';
@@ -31,16 +31,16 @@ export type AsyncEvent =
   | { readonly kind: 'rolledBack' };
 
 /** The slot (slot.ts) as this file sees it. */
-export interface EarlyApplyHost {
+export interface EarlyApplyDeps {
   readonly replicaId: number;
-  readonly machine: Pick<StateMachine<unknown>, 'keys'>;
+  readonly stateMachine: Pick<StateMachine<unknown>, 'keys'>;
   readonly disks: { readonly engine: Engine; readonly checkpointer: Pick<Checkpointer, 'exclusive'> };
   readonly raft: Raft;
   readonly state: SlotState;
   readonly clock: SlotClock;
   readonly applier: Pick<
     Applier<unknown>,
-    'reached' | 'settledIndex' | 'settledTerm' | 'addWritten' | 'dropRun' | 'goBackTo'
+    'latestStarted' | 'settledIndex' | 'settledTerm' | 'addWritten' | 'abortExecution' | 'rollBackTo'
   >;
   readonly freezer: Freezer;
   /** The state of the newest checkpoint; undefined when there was none, and the state begins empty. */
@@ -48,23 +48,23 @@ export interface EarlyApplyHost {
   readonly isClosed: boolean;
   report(event: AsyncEvent): void;
   wake(): void;
-  fatal(why: unknown): void;
+  fatal(error: unknown): void;
 }
 
 export class EarlyApply {
   /** True during a rollback: nothing reads the state in memory, applies to it or freezes it. */
-  isGoingBack = false;
+  isRollingBack = false;
   private readonly lostWrites: LostWrites;
 
   constructor(
-    private readonly host: EarlyApplyHost,
+    private readonly deps: EarlyApplyDeps,
     /** Terms in which this replica led, as far as they still matter. */
     ledTerms: readonly number[],
   ) {
     this.lostWrites = new LostWrites(
       ledTerms,
-      (group) => keysOf(group, host.machine),
-      (count) => host.report({ kind: 'writesLost', count }),
+      (body) => keysOfBody(body, deps.stateMachine),
+      (count) => deps.report({ kind: 'writesLost', count }),
     );
   }
 
@@ -72,85 +72,89 @@ export class EarlyApply {
    * Adds a Ready's records to the batch. A leader's own entries may be synced later, except its first ones, which may be saved together
    * with its vote. Entries of other leaders are acknowledged, and so are synced at once.
    */
-  handle(ready: Ready, records: BinlogRecord[], batch: SaveBatch): void {
-    const { entries, status, messagesAfterSave, cut } = ready;
-    const { raft, replicaId } = this.host;
-    if (cut.length > 0) this.lostWrites.cut(cut);
+  addToBatch(ready: Ready, records: BinlogRecord[], batch: SaveBatch): void {
+    const { entries, status, messagesAfterSave, truncated } = ready;
+    const { raft, replicaId } = this.deps;
+    if (truncated.length > 0) this.lostWrites.onTruncated(truncated);
     if (status?.role === 'leader') {
-      const terms = this.lostWrites.lead(status.term, raft.uncommitted());
+      const terms = this.lostWrites.becomeLeader(status.term, raft.uncommitted());
       records.push({ kind: 'led', replicaId, terms });
     }
-    const isPlain = status === undefined && messagesAfterSave.length === 0 && entries.length > 0;
+    const isOnlyEntries = status === undefined && messagesAfterSave.length === 0 && entries.length > 0;
     // A change of members is synced at once: more depends on it than one client's reply.
-    const mayWait = isPlain && !entries.some(({ kind }) => kind === 'configuration');
-    if (!mayWait || raft.status.role !== 'leader') {
+    const mayDeferSync = isOnlyEntries && !entries.some(({ kind }) => kind === 'configuration');
+    if (!mayDeferSync || raft.status.role !== 'leader') {
       pushAll(batch.records, records);
       return;
     }
-    batch.addUnhurried(records);
-    batch.afterWrite.push(() => this.written(entries));
+    batch.addWithDeferredSync(records);
+    batch.afterWrite.push(() => this.onWritten(entries));
   }
 
   /** Begins a rollback if the log no longer has an entry that was applied early, as after a message from a newer leader. */
-  rollBackIfCut(): void {
-    const { raft, applier } = this.host;
-    const { index, term } = applier.reached;
-    if (this.isGoingBack || index <= applier.settledIndex || raft.holds(index, term)) return;
-    applier.dropRun();
-    this.beginRollback();
+  rollBackIfTruncated(): void {
+    const { raft, applier } = this.deps;
+    const { index, term } = applier.latestStarted;
+    if (this.isRollingBack || index <= applier.settledIndex || raft.containsEntry(index, term)) return;
+    applier.abortExecution();
+    this.startRollback();
   }
 
   /** Called after applying: newly settled entries may show which of the cut ones are lost. */
-  decide(): void {
-    const { raft, applier } = this.host;
-    this.lostWrites.decide({ index: applier.settledIndex, term: applier.settledTerm }, raft);
+  resolveLostWrites(): void {
+    const { raft, applier } = this.deps;
+    this.lostWrites.resolve({ index: applier.settledIndex, term: applier.settledTerm }, raft);
   }
 
   /** A snapshot is about to replace log and state. */
-  replaced(place: LogPlace): void {
-    this.lostWrites.replaced(place, this.host.raft);
-    this.isGoingBack = false;
+  onSnapshot(position: LogPosition): void {
+    this.lostWrites.onSnapshot(position, this.deps.raft);
+    this.isRollingBack = false;
   }
 
   /** Entries in the file may be applied and answered, as long as this replica leads their term. */
-  private written(entries: readonly BinlogEntry[]): void {
-    const { raft, applier } = this.host;
+  private onWritten(entries: readonly BinlogEntry[]): void {
+    const { raft, applier } = this.deps;
     const { role, term } = raft.status;
-    if (this.host.isClosed || role !== 'leader' || entries[0]!.term !== term) return;
+    if (this.deps.isClosed || role !== 'leader' || entries[0]!.term !== term) return;
     applier.addWritten(entries);
-    this.host.wake();
+    this.deps.wake();
   }
 
   /** A rollback runs between two rounds of checkpoints, because the state in memory is replaced by the engine's. */
-  private beginRollback(): void {
-    this.isGoingBack = true;
-    this.host.disks.checkpointer.exclusive(() => this.rollBack()).catch((why) => this.host.fatal(why));
+  private startRollback(): void {
+    this.isRollingBack = true;
+    this.deps.disks.checkpointer.exclusive(() => this.rollBack()).catch((error) => this.deps.fatal(error));
   }
 
   /** Goes on from the last checkpoint, which holds committed entries only, as after a restart. A snapshot may have made that needless. */
   private async rollBack(): Promise<void> {
-    const { host } = this;
-    if (!this.isGoingBack || host.isClosed) return;
-    const { stored } = host;
+    const { deps } = this;
+    if (!this.isRollingBack || deps.isClosed) return;
+    const { stored } = deps;
     const resident =
-      stored === undefined ? noResident() : await loadResident(host.disks.engine, stored.stateId);
-    if (host.isClosed) return;
-    invariant(this.isGoingBack, 'a snapshot was installed during a rollback', { replicaId: host.replicaId });
-    this.goBackTo(stored, resident);
-    this.isGoingBack = false;
-    host.wake();
+      stored === undefined
+        ? emptyResidentState()
+        : await loadResidentState(deps.disks.engine, stored.stateId);
+    if (deps.isClosed) return;
+    invariant(this.isRollingBack, 'a snapshot was installed during a rollback', {
+      replicaId: deps.replicaId,
+    });
+    this.restoreCheckpoint(stored, resident);
+    this.isRollingBack = false;
+    deps.wake();
   }
 
-  private goBackTo(stored: StoredState | undefined, resident: Resident): void {
-    const { applier, clock, freezer, state } = this.host;
+  private restoreCheckpoint(stored: StoredState | undefined, resident: ResidentState): void {
+    const { applier, clock, freezer, state } = this.deps;
     const { meta } = stored ?? {};
     const { settledIndex } = applier;
     const index = meta?.appliedIndex ?? 0;
     invariant(index <= settledIndex, 'a checkpoint has uncommitted entries', { index, settledIndex });
     freezer.drop();
-    state.replace(stored?.stateId ?? state.freshId(), meta?.keys ?? 0, resident);
-    clock.wentBack(meta?.timeMs ?? 0);
-    applier.goBackTo({ index, term: meta?.appliedTerm ?? 0 });
-    this.host.report({ kind: 'rolledBack' });
+    state.replace(stored?.stateId ?? state.allocateStateId(), meta?.keys ?? 0, resident);
+    clock.onRollback(meta?.timeMs ?? 0);
+    applier.rollBackTo({ index, term: meta?.appliedTerm ?? 0 });
+    this.deps.report({ kind: 'rolledBack' });
   }
 }

@@ -10,10 +10,10 @@
  * when the process ended.
  */
 import type { BinlogEntry } from '../../storage/binlog/binlog.js';
-import type { LogPlace } from '../apply/applier.js';
-import { nameOf } from '../model/key-encoding.js';
+import type { LogPosition } from '../apply/applier.js';
+import { toKeyName } from '../model/key-encoding.js';
 import { decodeEntry } from '../model/log-entry.js';
-import type { Group } from '../model/request-body.js';
+import type { RequestBody } from '../model/request-body.js';
 
 export interface LostWriteCount {
   /** Commands, answered or not. */
@@ -21,13 +21,13 @@ export interface LostWriteCount {
   /** Keys that those commands name, each counted once. */
   readonly keys: number;
   /** Commands of unknown fate. */
-  readonly doubtfulWrites: number;
+  readonly uncertainWrites: number;
 }
 
 /** The parts of the log that are used here. */
-export interface CutLog {
+export interface RaftLogView {
   uncommitted(): readonly BinlogEntry[];
-  holds(index: number, term: number): boolean;
+  containsEntry(index: number, term: number): boolean;
 }
 
 export class LostWrites {
@@ -36,70 +36,73 @@ export class LostWrites {
 
   constructor(
     private ownTerms: readonly number[],
-    private readonly keysOf: (group: Group) => readonly Buffer[],
-    private readonly counted: (count: LostWriteCount) => void,
+    private readonly keysOfBody: (body: RequestBody) => readonly Buffer[],
+    private readonly onLost: (count: LostWriteCount) => void,
   ) {}
 
   /** Called when this replica is elected in `term`. Returns its own terms that still matter, to be saved: those that the uncommitted log has. */
-  lead(term: number, uncommitted: readonly BinlogEntry[]): readonly number[] {
-    const alive = new Set(uncommitted.map((entry) => entry.term));
-    this.ownTerms = [...this.ownTerms.filter((own) => alive.has(own) && own !== term), term];
+  becomeLeader(term: number, uncommitted: readonly BinlogEntry[]): readonly number[] {
+    const uncommittedTerms = new Set(uncommitted.map((entry) => entry.term));
+    this.ownTerms = [
+      ...this.ownTerms.filter((ownTerm) => uncommittedTerms.has(ownTerm) && ownTerm !== term),
+      term,
+    ];
     return this.ownTerms;
   }
 
-  cut(entries: readonly BinlogEntry[]): void {
-    for (const entry of this.own(entries)) this.pending.set(`${entry.index}/${entry.term}`, entry);
+  onTruncated(entries: readonly BinlogEntry[]): void {
+    for (const entry of this.ownEntries(entries)) this.pending.set(`${entry.index}/${entry.term}`, entry);
   }
 
   /** Decides about entries once everything up to `settled` is committed. */
-  decide(settled: LogPlace, log: CutLog): void {
+  resolve(settled: LogPosition, log: RaftLogView): void {
     if (this.pending.size === 0) return;
     const lost: BinlogEntry[] = [];
     for (const [name, entry] of this.pending) {
       if (entry.index > settled.index && entry.term >= settled.term) continue;
       this.pending.delete(name);
-      if (!log.holds(entry.index, entry.term)) lost.push(entry);
+      if (!log.containsEntry(entry.index, entry.term)) lost.push(entry);
     }
     this.report(lost, []);
   }
 
   /** A snapshot at this place is about to replace the log. */
-  replaced(place: LogPlace, log: CutLog): void {
-    const continues = log.holds(place.index, place.term);
+  onSnapshot(position: LogPosition, log: RaftLogView): void {
+    const logMatchesSnapshot = log.containsEntry(position.index, position.term);
     const lost: BinlogEntry[] = [];
-    const doubtful: BinlogEntry[] = [];
+    const uncertain: BinlogEntry[] = [];
     for (const [name, entry] of this.pending) {
-      if (entry.index > place.index) continue;
+      if (entry.index > position.index) continue;
       this.pending.delete(name);
-      if (entry.index < place.index) doubtful.push(entry);
-      else if (entry.term !== place.term) lost.push(entry);
+      if (entry.index < position.index) uncertain.push(entry);
+      else if (entry.term !== position.term) lost.push(entry);
     }
-    for (const entry of continues ? [] : this.own(log.uncommitted())) {
+    for (const entry of logMatchesSnapshot ? [] : this.ownEntries(log.uncommitted())) {
       // The snapshot ends with another leader's entry, so own entries from that index on are lost.
-      if (entry.index >= place.index) lost.push(entry);
-      else doubtful.push(entry);
+      if (entry.index >= position.index) lost.push(entry);
+      else uncertain.push(entry);
     }
-    this.report(lost, doubtful);
+    this.report(lost, uncertain);
   }
 
-  private own(entries: readonly BinlogEntry[]): BinlogEntry[] {
+  private ownEntries(entries: readonly BinlogEntry[]): BinlogEntry[] {
     return entries.filter(({ kind, term }) => kind === 'command' && this.ownTerms.includes(term));
   }
 
-  private report(lost: readonly BinlogEntry[], doubtful: readonly BinlogEntry[]): void {
-    const groups = groupsOf(lost);
-    const writes = commandsIn(groups);
-    const doubtfulWrites = commandsIn(groupsOf(doubtful));
-    if (writes === 0 && doubtfulWrites === 0) return;
-    const keys = new Set(groups.flatMap((group) => this.keysOf(group).map(nameOf)));
-    this.counted({ writes, keys: keys.size, doubtfulWrites });
+  private report(lost: readonly BinlogEntry[], uncertain: readonly BinlogEntry[]): void {
+    const bodies = bodiesOf(lost);
+    const writes = countCommands(bodies);
+    const uncertainWrites = countCommands(bodiesOf(uncertain));
+    if (writes === 0 && uncertainWrites === 0) return;
+    const keys = new Set(bodies.flatMap((body) => this.keysOfBody(body).map(toKeyName)));
+    this.onLost({ writes, keys: keys.size, uncertainWrites });
   }
 }
 
-function groupsOf(entries: readonly BinlogEntry[]): readonly Group[] {
-  return entries.flatMap(({ data }) => decodeEntry(data).groups);
+function bodiesOf(entries: readonly BinlogEntry[]): readonly RequestBody[] {
+  return entries.flatMap(({ data }) => decodeEntry(data).bodies);
 }
 
-function commandsIn(groups: readonly Group[]): number {
-  return groups.reduce((sum, group) => sum + (group.kind === 'step' ? 1 : group.commands.length), 0);
+function countCommands(bodies: readonly RequestBody[]): number {
+  return bodies.reduce((sum, body) => sum + (body.kind === 'step' ? 1 : body.commands.length), 0);
 }

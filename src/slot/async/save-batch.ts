@@ -9,22 +9,22 @@ import type { Ready } from '../../raft/ready.js';
 import type { BinlogRecord } from '../../storage/binlog/binlog.js';
 import { pushAll } from '../../util/lists.js';
 
-type Then = () => void;
+type Callback = () => void;
 
 export class SaveBatch {
   readonly records: BinlogRecord[] = [];
   /** Run when the records are in the file; a crash of the machine may still lose them. */
-  readonly afterWrite: Then[] = [];
+  readonly afterWrite: Callback[] = [];
   /** Run when they are durable. */
-  readonly afterSave: Then[] = [];
+  readonly afterSave: Callback[] = [];
   /** For slots without a record in this batch: run when the syncs of earlier batches have ended. Delayed syncs are not waited for. */
-  readonly afterEarlier: Then[] = [];
-  private unhurried = 0;
+  readonly afterEarlier: Callback[] = [];
+  private deferredCount = 0;
 
   /** Records that may wait for a later sync. */
-  addUnhurried(records: readonly BinlogRecord[]): void {
+  addWithDeferredSync(records: readonly BinlogRecord[]): void {
     pushAll(this.records, records);
-    this.unhurried += records.length;
+    this.deferredCount += records.length;
   }
 
   get isEmpty(): boolean {
@@ -32,12 +32,12 @@ export class SaveBatch {
   }
 
   get needsSync(): boolean {
-    return this.records.length > this.unhurried;
+    return this.records.length > this.deferredCount;
   }
 }
 
 /** The records that Raft wants saved. A hard state that may wait is saved with the next entries. */
-export function recordsOf({ entries, hardState, mustSync }: Ready, replicaId: number): BinlogRecord[] {
+export function recordsToPersist({ entries, hardState, mustSync }: Ready, replicaId: number): BinlogRecord[] {
   const records: BinlogRecord[] = [];
   if (entries.length > 0) records.push({ kind: 'entries', replicaId, entries });
   if (hardState !== undefined && (mustSync || entries.length > 0)) {

@@ -9,24 +9,24 @@
  * Invariants:
  * - A client enters its lines before the read: an element that arrives meanwhile is seen by the read, or wakes the client.
  * - As many clients are woken as there are elements. An element promised to a woken client goes to the next one if the command doesn't
- *   come again within `WOKEN_MS`.
+ *   come again within `WAKE_TIMEOUT_MS`.
  * - A client that is dropped is reported to its node, which asks again, here or at the next leader. A node whose connection broke can't
  *   be notified, and learns it from the break.
  */
 
 import type { Timer } from '../../runtime/env.js';
 import { invariant } from '../../util/assert.js';
-import type { Argv, WaitingRules, Wanted } from '../model/state-machine.js';
+import type { Argv, BlockingRules, BlockingTarget } from '../model/state-machine.js';
 import { PageFault, type View } from '../model/txn.js';
 import type { Outcome, SlotRequest } from '../requests/request.js';
 import type { ServedSlot } from '../requests/served-slot.js';
-import { type Line, Lines } from './wait-queue.js';
+import { type WaitQueue, WaitQueues } from './wait-queue.js';
 
 /** Most waiting clients; further ones are refused. */
 const CLIENTS_MAX = 100_000;
-const WOKEN_MS = 1000;
+const WAKE_TIMEOUT_MS = 1000;
 /** At least this many clients are woken in a turn of the event loop, even if it is used up: on a busy node it always is. */
-const WOKEN_PER_TURN_MIN = 32;
+const WAKES_PER_ITERATION_MIN = 32;
 
 /** A client that is to be woken. */
 export interface Waiter {
@@ -38,243 +38,275 @@ export interface Waiter {
 }
 
 /** The slot's admission (admission.ts) as this file sees it. */
-export interface BlockedHost<R> {
+export interface BlockedClientsDeps<R> {
   /** Answers a read as soon as that is allowed. */
-  readSoon(request: SlotRequest<R>): void;
+  readWhenReady(request: SlotRequest<R>): void;
   /** Sends a write on its way into the log. */
-  enter(request: SlotRequest<R>): void;
+  enqueue(request: SlotRequest<R>): void;
   /** The state as it is now. */
   view(): View;
 }
 
 /** Sends notifications to the nodes of blocked clients. */
-export interface BlockedChannels {
+export interface BlockedClientNotifier {
   /** Reports to a client's node that an element has arrived. False: the node can't be reached now. */
   wakeClient(groupId: number, waiter: Waiter): boolean;
   /** Reports to a node (undefined: this one) that its blocked clients were dropped here, and must ask again. */
   wakeAllClients(groupId: number, nodeId: number | undefined): void;
 }
 
-export interface Client<R> extends Waiter {
+export interface BlockedClient<R> extends Waiter {
   readonly id: string;
   readonly order: number;
   readonly argv: Argv;
-  readonly wanted: Wanted;
+  readonly target: BlockingTarget;
   /** One line for each key. */
-  lines: readonly Line<Client<R>>[];
+  queues: readonly WaitQueue<BlockedClient<R>>[];
   /**
    * `looking`: its read is under way. `waiting`: the read found nothing for it. In both it is in its lines. `woken`: its node is being
    * notified. `taking`: its command is on its way through the log.
    */
   state: 'looking' | 'waiting' | 'woken' | 'taking';
   /** The line in which elements are set aside for this client. */
-  promisedBy: Line<Client<R>> | undefined;
+  reservedIn: WaitQueue<BlockedClient<R>> | undefined;
   /** An element arrived while the client's read was under way, so its lines must be checked again. */
-  isMissing: boolean;
+  needsRecheck: boolean;
   wokenAtMs: number;
   /** For a woken client: false if its node could not be reached. */
   isNotified: boolean;
 }
 
 export class BlockedClients<R> {
-  private readonly clients = new Map<string, Client<R>>();
+  private readonly clients = new Map<string, BlockedClient<R>>();
   /** The lines of waiting clients; every change of a key is reported to them. */
-  readonly lines = new Lines<Client<R>>();
-  private readonly woken = new Set<Client<R>>();
+  readonly queues = new WaitQueues<BlockedClient<R>>();
+  private readonly woken = new Set<BlockedClient<R>>();
   private timer: Timer | undefined;
   private arrivals = 0;
 
   constructor(
-    private readonly rules: WaitingRules<R>,
-    private readonly slot: Pick<ServedSlot<R>, 'env' | 'descriptor' | 'isTurnSpent' | 'wake' | 'wakeLast'>,
-    private readonly admission: BlockedHost<R>,
-    private readonly channels: BlockedChannels,
+    private readonly blockingRules: BlockingRules<R>,
+    private readonly slot: Pick<ServedSlot<R>, 'env' | 'descriptor' | 'shouldYield' | 'wake' | 'wakeLast'>,
+    private readonly admission: BlockedClientsDeps<R>,
+    private readonly notifier: BlockedClientNotifier,
   ) {}
 
   /** Takes a request whose client blocks if there is no element for it. */
-  take(request: SlotRequest<R>): void {
-    const id = idOf(request.session, request.waits!);
-    const known = this.clients.get(id);
-    if (known === undefined && this.clients.size >= CLIENTS_MAX)
-      return request.done({ kind: 'refused', why: 'busy' });
-    const client = this.enter(id, request, known);
-    const { session, reader, group, deadlineMs } = request;
-    const done = (outcome: Outcome<R>): void => this.looked(client, request, outcome);
-    this.admission.readSoon({ session, reader, kind: 'read', here: false, group, deadlineMs, done });
+  submit(request: SlotRequest<R>): void {
+    const id = clientId(request.session, request.blockingPart!);
+    const existing = this.clients.get(id);
+    if (existing === undefined && this.clients.size >= CLIENTS_MAX)
+      return request.done({ kind: 'refused', reason: 'busy' });
+    const client = this.register(id, request, existing);
+    const { session, trackingNodeId, body, deadlineMs } = request;
+    const done = (outcome: Outcome<R>): void => this.onReadCompleted(client, request, outcome);
+    this.admission.readWhenReady({
+      session,
+      trackingNodeId,
+      kind: 'read',
+      allowFollowerRead: false,
+      body,
+      deadlineMs,
+      done,
+    });
   }
 
   /** Wakes clients for which something has arrived. Called between entries. */
   serve(): void {
-    if (!this.lines.hasChanged) return;
+    if (!this.queues.hasChanged) return;
     const view = this.admission.view();
-    const woken: Client<R>[] = [];
-    for (const line of this.lines.takeChanged()) {
-      if (!this.mayWake(woken) || !this.serveLine(line, view, woken)) this.lines.touch(line.keyName);
+    const woken: BlockedClient<R>[] = [];
+    for (const waitQueue of this.queues.takeChanged()) {
+      if (!this.mayWake(woken) || !this.serveQueue(waitQueue, view, woken))
+        this.queues.touch(waitQueue.keyName);
     }
     for (const client of woken)
-      client.isNotified = this.channels.wakeClient(this.slot.descriptor.groupId, client);
-    if (this.lines.hasChanged) this.slot.wakeLast();
+      client.isNotified = this.notifier.wakeClient(this.slot.descriptor.groupId, client);
+    if (this.queues.hasChanged) this.slot.wakeLast();
   }
 
   /** Called when the client has what it wanted, or has given up. */
   leave(session: string, part: number): void {
-    const client = this.clients.get(idOf(session, part));
-    if (client !== undefined && client.state !== 'taking') this.forget(client);
+    const client = this.clients.get(clientId(session, part));
+    if (client !== undefined && client.state !== 'taking') this.removeClient(client);
   }
 
   /** Called when the connection to the node broke, in either direction. */
-  nodeGone(from: number): void {
-    const theirs = [...this.clients.values()].filter((one) => one.from === from && one.state !== 'taking');
-    for (const client of theirs) this.forget(client);
-    if (theirs.length > 0) this.channels.wakeAllClients(this.slot.descriptor.groupId, from);
+  onNodeDisconnected(from: number): void {
+    const nodeClients = [...this.clients.values()].filter(
+      (client) => client.from === from && client.state !== 'taking',
+    );
+    for (const client of nodeClients) this.removeClient(client);
+    if (nodeClients.length > 0) this.notifier.wakeAllClients(this.slot.descriptor.groupId, from);
   }
 
   /** Drops the clients that wait for a key which the slot no longer owns. Their nodes register them again at the key's new slot. */
-  keepOnly(isOwn: (key: Buffer) => boolean): void {
+  dropMovedClients(ownsKey: (key: Buffer) => boolean): void {
     const moved = [...this.clients.values()].filter(
-      ({ state, wanted }) => state !== 'taking' && !wanted.keys.every(isOwn),
+      ({ state, target }) => state !== 'taking' && !target.keys.every(ownsKey),
     );
-    for (const client of moved) this.forget(client);
+    for (const client of moved) this.removeClient(client);
     for (const from of new Set(moved.map((client) => client.from)))
-      this.channels.wakeAllClients(this.slot.descriptor.groupId, from);
+      this.notifier.wakeAllClients(this.slot.descriptor.groupId, from);
   }
 
   /** Called when this replica leads no more, or is closed. Requests that are under way here have been answered by then. */
-  end(): void {
+  dropAll(): void {
     const nodes = new Set([...this.clients.values()].map(({ from }) => from));
     this.clients.clear();
-    this.lines.clear();
+    this.queues.clear();
     this.woken.clear();
     this.timer?.cancel();
     this.timer = undefined;
-    for (const from of nodes) this.channels.wakeAllClients(this.slot.descriptor.groupId, from);
+    for (const from of nodes) this.notifier.wakeAllClients(this.slot.descriptor.groupId, from);
   }
 
-  private enter(id: string, request: SlotRequest<R>, known: Client<R> | undefined): Client<R> {
-    const { group } = request;
-    invariant(group.kind !== 'step', 'a step waits for nothing to come');
-    const [argv] = group.commands;
-    const wanted = this.rules.wanted(argv!);
-    const client: Client<R> = {
-      ...{ id, session: request.session, part: request.waits!, from: request.from },
-      ...{ order: known?.order ?? ++this.arrivals, argv: argv!, wanted, lines: [], state: 'looking' },
-      ...{ promisedBy: undefined, isMissing: false, wokenAtMs: 0, isNotified: false },
+  private register(
+    id: string,
+    request: SlotRequest<R>,
+    existing: BlockedClient<R> | undefined,
+  ): BlockedClient<R> {
+    const { body } = request;
+    invariant(body.kind !== 'step', 'a step waits for nothing to come');
+    const [argv] = body.commands;
+    const target = this.blockingRules.targetOf(argv!);
+    const client: BlockedClient<R> = {
+      ...{ id, session: request.session, part: request.blockingPart!, from: request.from },
+      ...{ order: existing?.order ?? ++this.arrivals, argv: argv!, target, queues: [], state: 'looking' },
+      ...{ reservedIn: undefined, needsRecheck: false, wokenAtMs: 0, isNotified: false },
     };
-    if (known !== undefined) {
+    if (existing !== undefined) {
       // The element that it was woken for stays promised to it.
-      if (known.wanted.queue === wanted.queue && known.wanted.takes === wanted.takes) {
-        client.promisedBy = known.promisedBy;
-        known.promisedBy = undefined;
+      if (existing.target.queue === target.queue && existing.target.popCount === target.popCount) {
+        client.reservedIn = existing.reservedIn;
+        existing.reservedIn = undefined;
       }
-      this.forget(known);
+      this.removeClient(existing);
     }
     this.clients.set(id, client);
-    this.stepIn(client);
+    this.joinQueues(client);
     return client;
   }
 
-  private looked(client: Client<R>, request: SlotRequest<R>, outcome: Outcome<R>): void {
+  private onReadCompleted(client: BlockedClient<R>, request: SlotRequest<R>, outcome: Outcome<R>): void {
     if (this.clients.get(client.id) !== client)
       return request.done(outcome.kind === 'done' ? NOT_LEADER : outcome);
-    const { wanted, id, state } = client;
+    const { target, id, state } = client;
     invariant(state === 'looking', 'a client has moved on before its read ended', { id, state });
-    const isThere = outcome.kind === 'done' && !this.rules.isNothing(outcome.replies[0]!);
-    if (outcome.kind !== 'done' || (isThere && wanted.isRead)) {
-      this.forget(client);
+    const hasElement = outcome.kind === 'done' && !this.blockingRules.isEmptyReply(outcome.replies[0]!);
+    if (outcome.kind !== 'done' || (hasElement && target.isRead)) {
+      this.removeClient(client);
       return request.done(outcome);
     }
-    const { line, isFree } = isThere ? this.supplyOf(client) : NO_SUPPLY;
+    const { waitQueue, isFree } = hasElement ? this.findAvailable(client) : NONE_AVAILABLE;
     // The command may be due for another reason than elements, such as an error to report.
-    const isDue = isThere && line === undefined;
-    if (request.kind === 'write' && (isFree || isDue)) return this.run(client, request, line);
-    if (isFree) this.wakeUp(client, line!);
-    else this.stay(client);
+    const mustRun = hasElement && waitQueue === undefined;
+    if (request.kind === 'write' && (isFree || mustRun)) return this.submitWrite(client, request, waitQueue);
+    if (isFree) this.wakeUp(client, waitQueue!);
+    else this.keepWaiting(client);
     // A client that sent only a read learns from the reply that it is woken.
     client.isNotified = isFree;
-    request.done(isFree ? outcome : { kind: 'done', replies: [this.rules.nothing] });
+    request.done(isFree ? outcome : { kind: 'done', replies: [this.blockingRules.emptyReply] });
   }
 
   /** The line of the first key with an element that the client may take (`isFree`), or else of the first with any element. */
-  private supplyOf(client: Client<R>): {
-    readonly line?: Line<Client<R>> | undefined;
+  private findAvailable(client: BlockedClient<R>): {
+    readonly waitQueue?: WaitQueue<BlockedClient<R>> | undefined;
     readonly isFree: boolean;
   } {
     const view = this.admission.view();
-    let taken: Line<Client<R>> | undefined;
-    for (const line of client.lines) {
-      const stock = this.stockOf(client, line, view);
-      if (stock === 0) continue;
+    let firstNonEmpty: WaitQueue<BlockedClient<R>> | undefined;
+    for (const waitQueue of client.queues) {
+      const available = this.availableCount(client, waitQueue, view);
+      if (available === 0) continue;
       // The client that was woken for the element gets it. Otherwise clients that came earlier and are still waiting come first.
-      const isFree = client.promisedBy === line || stock > line.promised + line.placeOf(client);
-      if (isFree) return { line, isFree };
-      taken ??= line;
+      const isFree =
+        client.reservedIn === waitQueue || available > waitQueue.reserved + waitQueue.positionOf(client);
+      if (isFree) return { waitQueue, isFree };
+      firstNonEmpty ??= waitQueue;
     }
-    return { line: taken, isFree: false };
+    return { waitQueue: firstNonEmpty, isFree: false };
   }
 
-  private stockOf({ argv }: Client<R>, { key }: Line<Client<R>>, view: View): number {
+  private availableCount(
+    { argv }: BlockedClient<R>,
+    { key }: WaitQueue<BlockedClient<R>>,
+    view: View,
+  ): number {
     try {
-      return this.rules.stock(view, argv, key);
-    } catch (thrown) {
+      return this.blockingRules.availableCount(view, argv, key);
+    } catch (error) {
       // The key is not in memory: assume an element, and let the command find out.
-      if (thrown instanceof PageFault) return 1;
-      throw thrown;
+      if (error instanceof PageFault) return 1;
+      throw error;
     }
   }
 
-  private run(client: Client<R>, request: SlotRequest<R>, line: Line<Client<R>> | undefined): void {
-    this.stepOut(client);
-    this.promise(client, line);
+  private submitWrite(
+    client: BlockedClient<R>,
+    request: SlotRequest<R>,
+    waitQueue: WaitQueue<BlockedClient<R>> | undefined,
+  ): void {
+    this.leaveQueues(client);
+    this.reserve(client, waitQueue);
     client.state = 'taking';
-    const { session, reader, group, deadlineMs } = request;
+    const { session, trackingNodeId, body, deadlineMs } = request;
     const done = (outcome: Outcome<R>): void => {
-      const isNothing = outcome.kind === 'done' && this.rules.isNothing(outcome.replies[0]!);
+      const isEmptyReply = outcome.kind === 'done' && this.blockingRules.isEmptyReply(outcome.replies[0]!);
       if (this.clients.get(client.id) === client) {
-        if (isNothing) this.stayAfterAll(client);
-        else this.forget(client);
+        if (isEmptyReply) this.requeue(client);
+        else this.removeClient(client);
       }
       request.done(outcome);
     };
-    this.admission.enter({ session, reader, kind: 'write', here: false, group, deadlineMs, done });
+    this.admission.enqueue({
+      session,
+      trackingNodeId,
+      kind: 'write',
+      allowFollowerRead: false,
+      body,
+      deadlineMs,
+      done,
+    });
   }
 
   /** Puts the client back into its lines, because another command took the element first. The same entry may have brought more elements. */
-  private stayAfterAll(client: Client<R>): void {
-    this.stepIn(client);
-    client.isMissing = true;
-    this.stay(client);
+  private requeue(client: BlockedClient<R>): void {
+    this.joinQueues(client);
+    client.needsRecheck = true;
+    this.keepWaiting(client);
   }
 
-  private stay(client: Client<R>): void {
+  private keepWaiting(client: BlockedClient<R>): void {
     client.state = 'waiting';
-    this.promise(client, undefined);
-    if (client.isMissing) this.lookAgainAt(client.lines);
-    client.isMissing = false;
+    this.reserve(client, undefined);
+    if (client.needsRecheck) this.recheck(client.queues);
+    client.needsRecheck = false;
   }
 
-  private lookAgainAt(lines: readonly Line<Client<R>>[]): void {
-    const waited = lines.filter(({ length }) => length > 0);
-    for (const { keyName } of waited) this.lines.touch(keyName);
-    if (waited.length > 0) this.slot.wake();
+  private recheck(queues: readonly WaitQueue<BlockedClient<R>>[]): void {
+    const nonEmpty = queues.filter(({ length }) => length > 0);
+    for (const { keyName } of nonEmpty) this.queues.touch(keyName);
+    if (nonEmpty.length > 0) this.slot.wake();
   }
 
   /** Wakes clients of a line. False when the turn of the event loop ended before all were woken that could be. */
-  private serveLine(line: Line<Client<R>>, view: View, woken: Client<R>[]): boolean {
+  private serveQueue(waitQueue: WaitQueue<BlockedClient<R>>, view: View, woken: BlockedClient<R>[]): boolean {
     // Elements set aside for clients whose read is under way.
     let claimed = 0;
-    for (let at = 0; at < line.length; ) {
-      const client = line.at(at);
-      const { takes } = client.wanted;
-      if (this.stockOf(client, line, view) <= line.promised + claimed) {
-        if (takes > 0) return true;
+    for (let at = 0; at < waitQueue.length; ) {
+      const client = waitQueue.at(at);
+      const { popCount } = client.target;
+      if (this.availableCount(client, waitQueue, view) <= waitQueue.reserved + claimed) {
+        if (popCount > 0) return true;
         at++;
       } else if (client.state === 'looking') {
-        client.isMissing = true;
-        claimed += takes;
+        client.needsRecheck = true;
+        claimed += popCount;
         at++;
       } else {
         // Waking removes the client from the line, so `at` then points to the next one.
-        this.wakeUp(client, line);
+        this.wakeUp(client, waitQueue);
         woken.push(client);
         if (!this.mayWake(woken)) return false;
       }
@@ -282,17 +314,17 @@ export class BlockedClients<R> {
     return true;
   }
 
-  private mayWake(woken: readonly Client<R>[]): boolean {
-    return woken.length < WOKEN_PER_TURN_MIN || !this.slot.isTurnSpent();
+  private mayWake(woken: readonly BlockedClient<R>[]): boolean {
+    return woken.length < WAKES_PER_ITERATION_MIN || !this.slot.shouldYield();
   }
 
-  private wakeUp(client: Client<R>, line: Line<Client<R>>): void {
-    this.stepOut(client);
-    this.promise(client, line);
+  private wakeUp(client: BlockedClient<R>, waitQueue: WaitQueue<BlockedClient<R>>): void {
+    this.leaveQueues(client);
+    this.reserve(client, waitQueue);
     client.state = 'woken';
     client.wokenAtMs = this.slot.env.monotonicMs();
     this.woken.add(client);
-    this.timer ??= this.slot.env.after(WOKEN_MS, () => this.expire());
+    this.timer ??= this.slot.env.after(WAKE_TIMEOUT_MS, () => this.expire());
   }
 
   /** Drops woken clients whose command didn't come in time. A client whose node couldn't be notified gets its former place in line back. */
@@ -300,55 +332,55 @@ export class BlockedClients<R> {
     this.timer = undefined;
     const nowMs = this.slot.env.monotonicMs();
     for (const client of this.woken) {
-      const leftMs = client.wokenAtMs + WOKEN_MS - nowMs;
-      if (leftMs > 0) {
-        this.timer = this.slot.env.after(leftMs, () => this.expire());
+      const remainingMs = client.wokenAtMs + WAKE_TIMEOUT_MS - nowMs;
+      if (remainingMs > 0) {
+        this.timer = this.slot.env.after(remainingMs, () => this.expire());
         return;
       }
       const { id, state } = client;
       invariant(state === 'woken', 'a client times out that is not woken', { id, state });
       this.woken.delete(client);
-      if (client.isNotified) this.forget(client);
-      else this.stayAfterAll(client);
+      if (client.isNotified) this.removeClient(client);
+      else this.requeue(client);
     }
   }
 
-  private forget(client: Client<R>): void {
-    this.stepOut(client);
-    this.promise(client, undefined);
+  private removeClient(client: BlockedClient<R>): void {
+    this.leaveQueues(client);
+    this.reserve(client, undefined);
     this.woken.delete(client);
     if (this.clients.get(client.id) === client) this.clients.delete(client.id);
-    for (const line of client.lines) this.lines.dropIfIdle(line);
+    for (const waitQueue of client.queues) this.queues.dropIfIdle(waitQueue);
   }
 
   /** Promises the client an element. What it was promised before is free for others. */
-  private promise(client: Client<R>, line: Line<Client<R>> | undefined): void {
-    const before = client.promisedBy;
-    const { takes } = client.wanted;
-    client.promisedBy = line;
-    if (before === line) return;
-    if (line !== undefined) line.promised += takes;
-    if (before === undefined) return;
-    before.promised -= takes;
-    this.lookAgainAt([before]);
+  private reserve(client: BlockedClient<R>, waitQueue: WaitQueue<BlockedClient<R>> | undefined): void {
+    const previous = client.reservedIn;
+    const { popCount } = client.target;
+    client.reservedIn = waitQueue;
+    if (previous === waitQueue) return;
+    if (waitQueue !== undefined) waitQueue.reserved += popCount;
+    if (previous === undefined) return;
+    previous.reserved -= popCount;
+    this.recheck([previous]);
   }
 
-  private stepIn(client: Client<R>): void {
-    const { keys, queue } = client.wanted;
-    client.lines = this.lines.of(keys, queue);
-    for (const line of client.lines) line.add(client);
+  private joinQueues(client: BlockedClient<R>): void {
+    const { keys, queue } = client.target;
+    client.queues = this.queues.forKeys(keys, queue);
+    for (const waitQueue of client.queues) waitQueue.add(client);
   }
 
-  private stepOut(client: Client<R>): void {
-    for (const line of client.lines) line.remove(client);
+  private leaveQueues(client: BlockedClient<R>): void {
+    for (const waitQueue of client.queues) waitQueue.remove(client);
     // Other clients may have been passed over for this one.
-    if (client.state === 'looking') this.lookAgainAt(client.lines);
+    if (client.state === 'looking') this.recheck(client.queues);
   }
 }
 
-const NO_SUPPLY = { line: undefined, isFree: false } as const;
-const NOT_LEADER = { kind: 'refused', why: 'notLeader' } as const;
+const NONE_AVAILABLE = { waitQueue: undefined, isFree: false } as const;
+const NOT_LEADER = { kind: 'refused', reason: 'notLeader' } as const;
 
-function idOf(session: string, part: number): string {
+function clientId(session: string, part: number): string {
   return `${session}#${part}`;
 }

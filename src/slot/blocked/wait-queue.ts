@@ -1,16 +1,16 @@
 /** Lines of blocked clients: one for each key and queue (`Wanted.queue` in slot/model/state-machine.ts). */
 import { invariant } from '../../util/assert.js';
-import { nameOf } from '../model/key-encoding.js';
+import { toKeyName } from '../model/key-encoding.js';
 
-export interface InLine {
+export interface QueuedClient {
   /** Grows with each arrival. A client that comes back has its former place. */
   readonly order: number;
 }
 
 /** Clients that wait for one key, the earliest first. */
-export class Line<Client extends InLine> {
+export class WaitQueue<Client extends QueuedClient> {
   /** Elements that clients were woken for, or are about to take: no other client is woken for these. */
-  promised = 0;
+  reserved = 0;
   private readonly clients: Client[] = [];
 
   constructor(
@@ -23,24 +23,27 @@ export class Line<Client extends InLine> {
     return this.clients.length;
   }
 
-  at(place: number): Client {
-    return this.clients[place]!;
+  at(index: number): Client {
+    return this.clients[index]!;
   }
 
   add(client: Client): void {
-    const place = this.placeOf(client);
+    const index = this.positionOf(client);
     const { order } = client;
-    invariant(this.clients[place]?.order !== order, 'a client stands in a line twice', { order, place });
-    this.clients.splice(place, 0, client);
+    invariant(this.clients[index]?.order !== order, 'a client stands in a line twice', {
+      order,
+      place: index,
+    });
+    this.clients.splice(index, 0, client);
   }
 
   remove(client: Client): void {
-    const place = this.placeOf(client);
-    if (this.clients[place] === client) this.clients.splice(place, 1);
+    const index = this.positionOf(client);
+    if (this.clients[index] === client) this.clients.splice(index, 1);
   }
 
   /** The number of clients in the line that came before this one. */
-  placeOf({ order }: Client): number {
+  positionOf({ order }: Client): number {
     let from = 0;
     let to = this.clients.length;
     // Most clients come last.
@@ -55,9 +58,9 @@ export class Line<Client extends InLine> {
 }
 
 /** All lines of a slot, and the keys whose lines must be checked after a change. */
-export class Lines<Client extends InLine> {
+export class WaitQueues<Client extends QueuedClient> {
   /** Lines by the key's name. */
-  private readonly byKey = new Map<string, readonly Line<Client>[]>();
+  private readonly byKey = new Map<string, readonly WaitQueue<Client>[]>();
   private changed = new Set<string>();
 
   get hasChanged(): boolean {
@@ -65,12 +68,12 @@ export class Lines<Client extends InLine> {
   }
 
   /** The lines of these keys; a missing one is made. */
-  of(keys: readonly Buffer[], queue: string): readonly Line<Client>[] {
-    return [...new Set(keys.map((key) => this.lineOf(key, queue)))];
+  forKeys(keys: readonly Buffer[], queue: string): readonly WaitQueue<Client>[] {
+    return [...new Set(keys.map((key) => this.getOrCreate(key, queue)))];
   }
 
-  dropIfIdle({ keyName, length, promised, queue }: Line<Client>): void {
-    if (length > 0 || promised > 0) return;
+  dropIfIdle({ keyName, length, reserved, queue }: WaitQueue<Client>): void {
+    if (length > 0 || reserved > 0) return;
     const others = this.byKey.get(keyName)?.filter((other) => other.queue !== queue) ?? [];
     if (others.length > 0) this.byKey.set(keyName, others);
     else this.byKey.delete(keyName);
@@ -85,10 +88,10 @@ export class Lines<Client extends InLine> {
     for (const keyName of this.byKey.keys()) this.changed.add(keyName);
   }
 
-  takeChanged(): readonly Line<Client>[] {
-    const lines = [...this.changed].flatMap((keyName) => this.byKey.get(keyName) ?? []);
+  takeChanged(): readonly WaitQueue<Client>[] {
+    const queues = [...this.changed].flatMap((keyName) => this.byKey.get(keyName) ?? []);
     this.changed = new Set();
-    return lines;
+    return queues;
   }
 
   clear(): void {
@@ -96,13 +99,13 @@ export class Lines<Client extends InLine> {
     this.changed.clear();
   }
 
-  private lineOf(key: Buffer, queue: string): Line<Client> {
-    const name = nameOf(key);
+  private getOrCreate(key: Buffer, queue: string): WaitQueue<Client> {
+    const name = toKeyName(key);
     const others = this.byKey.get(name) ?? [];
-    const known = others.find((line) => line.queue === queue);
-    if (known !== undefined) return known;
-    const line = new Line<Client>(Buffer.from(key), name, queue);
-    this.byKey.set(name, [...others, line]);
-    return line;
+    const existing = others.find((waitQueue) => waitQueue.queue === queue);
+    if (existing !== undefined) return existing;
+    const waitQueue = new WaitQueue<Client>(Buffer.from(key), name, queue);
+    this.byKey.set(name, [...others, waitQueue]);
+    return waitQueue;
   }
 }

@@ -18,10 +18,10 @@ import type { Engine, EngineBatch, EngineWrite } from '../../storage/engine/engi
 import { invariant } from '../../util/assert.js';
 import { u32 } from '../../util/bytes.js';
 import { internalWrites } from '../model/internal-records.js';
-import { expiryKey, keyOf, metaKey, nodeKey, recordKey } from '../model/key-encoding.js';
+import { expiryKey, fromKeyName, metaKey, nodeKey, recordKey } from '../model/key-encoding.js';
 import { pageKey, reclaimKey } from '../model/page-keys.js';
-import { type CachedRecord, dueOf, placeOfRecord } from '../state/pool/cached-record.js';
-import type { FrozenPages, PageOfGeneration } from '../state/pool/page-pool.js';
+import { type CachedRecord, hashesOfRecord, nextExpiryOf } from '../state/pool/cached-record.js';
+import type { FrozenPages, PageId } from '../state/pool/page-pool.js';
 import { encodeMeta, encodeRecord, type StateMeta } from '../state/record-codec.js';
 import type { FrozenState } from '../state/slot-state.js';
 import { isSparse } from '../state/values/sparse-pages.js';
@@ -35,8 +35,8 @@ export interface FrozenReplica {
   readonly meta: StateMeta;
 }
 
-/** True when the state is larger than one batch: then its new pages are written before (`writeAhead`). */
-export function isLarge({ cachedRecords, pages }: FrozenState, bytesMax: number): boolean {
+/** True when the state is larger than one batch: then its new pages are written before (`writeNewPages`). */
+export function exceedsBatch({ cachedRecords, pages }: FrozenState, bytesMax: number): boolean {
   return cachedRecords.bytes + pages.bytes > bytesMax;
 }
 
@@ -44,28 +44,28 @@ export function isLarge({ cachedRecords, pages }: FrozenState, bytesMax: number)
  * Writes everything that the root switch need not hold, synced like all of a checkpoint: the switch must not be on the disk without what it
  * leads to. A batch is larger than `bytesMax` by one page at most.
  */
-export async function writeAhead(engine: Engine, frozen: FrozenState, bytesMax: number): Promise<void> {
+export async function writeNewPages(engine: Engine, frozen: FrozenState, bytesMax: number): Promise<void> {
   for (const batch of newPageBatches(frozen.stateId, frozen.pages, bytesMax))
     await engine.write(batch, { sync: true });
 }
 
-/** The root switch: everything that must be of one moment, for slots whose `writeAhead` is done, and then `more`. */
+/** The root switch: everything that must be of one moment, for slots whose `writeNewPages` is done, and then `more`. */
 export class RootSwitch implements EngineBatch {
   constructor(
     private readonly replicas: readonly FrozenReplica[],
-    private readonly more: readonly EngineWrite[],
+    private readonly extraWrites: readonly EngineWrite[],
     private readonly bytesMax: number,
   ) {}
 
   *[Symbol.iterator](): Iterator<EngineWrite> {
-    for (const replica of this.replicas) yield* this.of(replica);
-    yield* this.more;
+    for (const replica of this.replicas) yield* this.writesFor(replica);
+    yield* this.extraWrites;
   }
 
-  private *of({ replicaId, frozen, meta }: FrozenReplica): Iterable<EngineWrite> {
+  private *writesFor({ replicaId, frozen, meta }: FrozenReplica): Iterable<EngineWrite> {
     const { stateId, cachedRecords, pages, internal } = frozen;
-    for (const cached of cachedRecords) yield* writesOf(stateId, cached);
-    yield* pageWrites(stateId, pages, isLarge(frozen, this.bytesMax));
+    for (const cached of cachedRecords) yield* recordWrites(stateId, cached);
+    yield* pageWrites(stateId, pages, exceedsBatch(frozen, this.bytesMax));
     yield* internalWrites(stateId, internal);
     yield { kind: 'put', key: metaKey(stateId), value: encodeMeta(meta) };
     yield { kind: 'put', key: nodeKey('state', replicaId), value: u32(stateId) };
@@ -77,12 +77,12 @@ export class RootSwitch implements EngineBatch {
 }
 
 /** The engine writes of one dirty cached record of state `stateId`. */
-function writesOf(stateId: number, cached: CachedRecord): EngineWrite[] {
-  const key = keyOf(cached.name);
-  const row = recordKey(stateId, placeOfRecord(cached), key);
+function recordWrites(stateId: number, cached: CachedRecord): EngineWrite[] {
+  const key = fromKeyName(cached.name);
+  const row = recordKey(stateId, hashesOfRecord(cached), key);
   const writes: EngineWrite[] = [];
   const { record, storedExpireAtMs } = cached;
-  const expireAtMs = dueOf(record);
+  const expireAtMs = nextExpiryOf(record);
   if (storedExpireAtMs !== undefined && storedExpireAtMs !== expireAtMs) {
     writes.push({ kind: 'delete', key: expiryKey(stateId, storedExpireAtMs, key) });
   }
@@ -100,10 +100,14 @@ const EMPTY = Buffer.alloc(0);
  * Writes of the pages that can't be reached before their key's record is written: they may be written ahead of it, in batches that are no
  * larger than `bytesMax` by more than one page.
  */
-function* newPageBatches(stateId: number, { shelves }: FrozenPages, bytesMax: number): Iterable<EngineBatch> {
+function* newPageBatches(
+  stateId: number,
+  { pageTables }: FrozenPages,
+  bytesMax: number,
+): Iterable<EngineBatch> {
   let pages: NewPage[] = [];
   let batchBytes = 0;
-  for (const { generation, pages: cachedPages, newFrom } of shelves.values()) {
+  for (const { generation, pages: cachedPages, newFrom } of pageTables.values()) {
     for (const [page, { content, bytes }] of cachedPages) {
       if (!isUnreachable(page, newFrom) || content === undefined) continue;
       pages.push({ generation, page, content });
@@ -125,7 +129,7 @@ function isUnreachable(page: PageNumber, newFrom: PageNumber): boolean {
   return page >= newFrom && !isSparse(page);
 }
 
-interface NewPage extends PageOfGeneration {
+interface NewPage extends PageId {
   readonly content: TreePage;
 }
 
@@ -147,14 +151,14 @@ class NewPages implements EngineBatch {
  */
 export function* pageWrites(
   stateId: number,
-  { shelves, retired }: FrozenPages,
-  ahead: boolean,
+  { pageTables, retired }: FrozenPages,
+  newPagesWritten: boolean,
 ): Iterable<EngineWrite> {
-  for (const { generation, pages: cachedPages, newFrom } of shelves.values()) {
+  for (const { generation, pages: cachedPages, newFrom } of pageTables.values()) {
     for (const [page, { content }] of cachedPages) {
       const key = pageKey(stateId, generation, page);
       if (content === undefined) yield { kind: 'delete', key };
-      else if (!ahead || !isUnreachable(page, newFrom))
+      else if (!newPagesWritten || !isUnreachable(page, newFrom))
         yield { kind: 'put', key, value: encodePage(content) };
     }
   }

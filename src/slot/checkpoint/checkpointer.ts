@@ -14,7 +14,7 @@
  * If the disk is low, it finally has the engine return the space of deleted rows (space-reclaimer.ts).
  */
 
-import { type Env, nextTurn, pause, type Timer } from '../../runtime/env.js';
+import { type Env, pause, type Timer, yieldToEventLoop } from '../../runtime/env.js';
 import type { Engine, EngineWrite } from '../../storage/engine/engine.js';
 import type { UndoSpace } from '../../storage/engine/read-view.js';
 import { EngineReopened } from '../../storage/engine/reopening-engine.js';
@@ -22,10 +22,10 @@ import { u32 } from '../../util/bytes.js';
 import { nodeKey } from '../model/key-encoding.js';
 import type { StateMeta } from '../state/record-codec.js';
 import type { FrozenState } from '../state/slot-state.js';
-import { type FrozenReplica, isLarge, RootSwitch, writeAhead } from './checkpoint-batch.js';
-import { type Reclaimable, Reclaimer } from './page-gc.js';
+import { exceedsBatch, type FrozenReplica, RootSwitch, writeNewPages } from './checkpoint-batch.js';
+import { PageGc, type PageGcTarget } from './page-gc.js';
 import { SpaceReclaimer } from './space-reclaimer.js';
-import { Garbage } from './state-gc.js';
+import { StateGc } from './state-gc.js';
 import { StateIds } from './state-ids.js';
 
 /** When checkpoints are written, and how much may wait for them. */
@@ -41,82 +41,82 @@ export interface CheckpointSettings {
   /** Applying waits while the node has this much dirty. */
   readonly dirtyBytesMax: number;
   /** Pause between two steps of clearing: clients should have most of the time until the next round. */
-  readonly clearingRestMs: number;
+  readonly gcPauseMs: number;
 }
 
 /** The parts of a slot that the checkpointer uses. */
-export interface Checkpointed {
+export interface CheckpointTarget {
   readonly replicaId: number;
-  readonly state: Reclaimable & { readonly dirtyBytes: number; readonly unfrozenBytes: number };
+  readonly state: PageGcTarget & { readonly dirtyBytes: number; readonly unfrozenBytes: number };
   /** True while the state has uncommitted changes: a checkpoint of all of it must wait. */
   readonly hasUncommitted: boolean;
   freeze(): { readonly frozen: FrozenState; readonly meta: StateMeta } | undefined;
   /** Called when the frozen state is in the engine. */
-  checkpointed(meta: StateMeta, stateId: number): void;
-  /** Called soon after `checkpointed`: what was frozen is clean from now on. */
+  onCheckpointed(meta: StateMeta, stateId: number): void;
+  /** Called soon after `onCheckpointed`: what was frozen is clean from now on. */
   thaw(): void;
 }
 
 /** Steps of clearing in one round, for abandoned states and for large keys each: checkpoints must not wait for long. */
-export const CLEARED_STEPS_MAX = 50;
+export const GC_STEPS_MAX = 50;
 /** While the disk is low, clearing is urgent: a round takes this many steps, without pauses. */
-const LOW_DISK_STEPS_MAX = 500;
+const LOW_DISK_GC_STEPS_MAX = 500;
 /** While the disk is low, a view expires when its undo rows exceed this size. A stalled backup must not keep deleted data on the disk. */
 const LOW_DISK_UNDO_BYTES_MAX = 16 * 1024 * 1024;
 /** After missing this many rounds in a row, a slot is frozen as soon as it is between two entries. */
-const REFUSED_MAX = 3;
-/** `mustWait` sums the node's dirty bytes once in this many calls, plus one for every four slots. */
-const SUM_EVERY = 32;
+const MISSED_ROUNDS_MAX = 3;
+/** `shouldStallWrites` sums the node's dirty bytes once in this many calls, plus one for every four slots. */
+const DIRTY_SUM_INTERVAL = 32;
 
 /** Compares a slot's state with the engine's. */
-export interface WrittenNow {
+export interface CheckpointStatus {
   /** The meta of the last checkpoint, if nothing has changed since; else undefined. */
-  readonly writtenMeta: StateMeta | undefined;
+  readonly checkpointedMeta: StateMeta | undefined;
   /** Whether the slot has applied exactly up to this index, and no part of the next entry. */
-  isAt(index: number): boolean;
+  isAppliedExactlyTo(index: number): boolean;
 }
 
 /** Further writes for a slot's checkpoint. */
-type MoreWrites = (meta: StateMeta) => readonly EngineWrite[];
+type ExtraWrites = (meta: StateMeta) => readonly EngineWrite[];
 
 interface FrozenSlot extends FrozenReplica {
-  readonly slot: Checkpointed;
+  readonly slot: CheckpointTarget;
 }
 
 export class Checkpointer {
-  private readonly slots = new Set<Checkpointed>();
+  private readonly slots = new Set<CheckpointTarget>();
   private timer: Timer | undefined;
   private running: Promise<void> | undefined;
   /** Resolves when all work that was asked for so far has ended. */
-  private turn: Promise<unknown> = Promise.resolve();
+  private lockTail: Promise<unknown> = Promise.resolve();
   /** How many calls wait for their turn. */
   private queued = 0;
   private closed = false;
   private readonly ids: StateIds;
-  private clearedSteps = 0;
-  private readonly reclaimer: Reclaimer;
-  private readonly garbage: Garbage;
+  private gcSteps = 0;
+  private readonly pageGc: PageGc;
+  private readonly stateGc: StateGc;
   private readonly space: SpaceReclaimer;
   /** Slots that could not be frozen in this round, each with the number of rounds in a row that it has missed. */
-  private refused = new Map<Checkpointed, number>();
+  private missedRounds = new Map<CheckpointTarget, number>();
   /** State ids that hold arriving snapshots or the undo rows of views: garbage that must not be cleared. */
   private readonly reserved = new Set<number>();
   /** True while all slots together have more dirty than `dirtyBytesMax`, apart from what waits for commits: none may apply more. */
-  private isNodeFull = false;
+  private isNodeStalled = false;
   /** True when async slots hold so many uncommitted changes that no more entries may be applied before their commit. */
   isUncommittedFull = false;
-  /** How often `mustWait` was called. */
-  private checks = 0;
+  /** How often `shouldStallWrites` was called. */
+  private stallChecks = 0;
 
   constructor(
     private readonly env: Env,
     private readonly engine: Engine,
     readonly settings: CheckpointSettings,
     lastStateId: number,
-    private readonly fatal: (why: unknown) => void,
+    private readonly fatal: (error: unknown) => void,
   ) {
-    this.reclaimer = new Reclaimer(engine);
-    this.garbage = new Garbage(engine, this.reserved);
+    this.pageGc = new PageGc(engine);
+    this.stateGc = new StateGc(engine, this.reserved);
     this.ids = new StateIds(lastStateId);
     this.space = new SpaceReclaimer(env, engine);
   }
@@ -124,7 +124,7 @@ export class Checkpointer {
   /** Starts the rounds. The first comes at a random time within the interval, so that nodes that start together don't always write together. */
   start(delayMs = this.settings.checkpointIntervalMs * this.env.random.float()): void {
     this.timer = this.env.after(delayMs, () => {
-      void this.round();
+      void this.runRound();
       this.start(this.settings.checkpointIntervalMs);
     });
   }
@@ -132,14 +132,14 @@ export class Checkpointer {
   newStateId = (): number => this.ids.next();
 
   skipStateIds(last: number): void {
-    this.ids.skip(last);
+    this.ids.skipPast(last);
   }
 
-  add(slot: Checkpointed): void {
+  add(slot: CheckpointTarget): void {
     this.slots.add(slot);
   }
 
-  remove(slot: Checkpointed): void {
+  remove(slot: CheckpointTarget): void {
     this.slots.delete(slot);
   }
 
@@ -149,10 +149,10 @@ export class Checkpointer {
       const pointer = nodeKey('state', replicaId);
       const stored = await this.engine.get(pointer);
       if (stored === undefined) return;
-      const garbage = nodeKey('garbage', stored.readUInt32BE());
+      const garbageKey = nodeKey('garbage', stored.readUInt32BE());
       const batch: EngineWrite[] = [
         { kind: 'delete', key: pointer },
-        { kind: 'put', key: garbage, value: Buffer.alloc(0) },
+        { kind: 'put', key: garbageKey, value: Buffer.alloc(0) },
       ];
       await this.engine.write(batch, { sync: true });
     });
@@ -163,7 +163,7 @@ export class Checkpointer {
     return this.exclusive(async () => {
       const stateId = this.newStateId();
       this.reserved.add(stateId);
-      await this.garbage.mark(stateId, this.ids.counterWrites());
+      await this.stateGc.markAsGarbage(stateId, this.ids.counterWrites());
       return stateId;
     });
   }
@@ -182,7 +182,7 @@ export class Checkpointer {
     return {
       prefix: u32(stateId),
       mayHold: (bytes) => !this.space.isDiskLow || bytes <= LOW_DISK_UNDO_BYTES_MAX,
-      yieldTurn: () => nextTurn(this.env),
+      yieldToEventLoop: () => yieldToEventLoop(this.env),
       release: () => this.releaseState(stateId),
     };
   }
@@ -195,11 +195,11 @@ export class Checkpointer {
   /** Runs work during which no round of checkpoints may run, nor other work of this kind. */
   exclusive<Result>(work: () => Promise<Result>): Promise<Result> {
     this.queued++;
-    const result = this.turn.then(() => {
+    const result = this.lockTail.then(() => {
       this.queued--;
       return work();
     });
-    this.turn = result.catch(() => {});
+    this.lockTail = result.catch(() => {});
     return result;
   }
 
@@ -207,17 +207,23 @@ export class Checkpointer {
    * Writes checkpoints of this slot alone until the engine has its present state, the last one in one batch with `more`. Splits and merges need
    * that, because they hand over the engine's rows. Call it only within `exclusive`. If the slot can't be frozen now, `more` is not called.
    */
-  async writeAlone(slot: Checkpointed, now: WrittenNow, more: MoreWrites): Promise<void> {
-    for (let isNow = false; !isNow; ) {
-      const { writtenMeta } = now;
-      if (writtenMeta !== undefined)
-        return this.engine.write([...this.ids.counterWrites(), ...more(writtenMeta)], { sync: true });
+  async checkpointSlotNow(
+    slot: CheckpointTarget,
+    status: CheckpointStatus,
+    extraWrites: ExtraWrites,
+  ): Promise<void> {
+    for (let isCurrent = false; !isCurrent; ) {
+      const { checkpointedMeta } = status;
+      if (checkpointedMeta !== undefined)
+        return this.engine.write([...this.ids.counterWrites(), ...extraWrites(checkpointedMeta)], {
+          sync: true,
+        });
       const freeze = slot.freeze();
       if (freeze === undefined) return;
       // The frozen state may be older than the present one: it may have waited for its commit, or for a round.
-      isNow = now.isAt(freeze.meta.appliedIndex);
-      const taken = { slot, replicaId: slot.replicaId, ...freeze };
-      await this.write([taken], isNow ? more(freeze.meta) : []);
+      isCurrent = status.isAppliedExactlyTo(freeze.meta.appliedIndex);
+      const frozenSlot = { slot, replicaId: slot.replicaId, ...freeze };
+      await this.write([frozenSlot], isCurrent ? extraWrites(freeze.meta) : []);
     }
   }
 
@@ -228,28 +234,28 @@ export class Checkpointer {
   }
 
   /** Whether the slot must not apply its next entry yet. Called before each entry; starts a round early when much is dirty. */
-  mustWait = (slot: Checkpointed): boolean => {
-    if ((this.refused.get(slot) ?? 0) >= REFUSED_MAX) this.freezeBetweenEntries(slot);
-    if (this.isFull(slot)) {
-      void this.round();
+  shouldStallWrites = (slot: CheckpointTarget): boolean => {
+    if ((this.missedRounds.get(slot) ?? 0) >= MISSED_ROUNDS_MAX) this.freezeBetweenEntries(slot);
+    if (this.isOverDirtyLimit(slot)) {
+      void this.runRound();
       return true;
     }
     // Summing all slots at every entry would cost more than applying it; a few entries more are no harm.
-    const isDue = ++this.checks % (SUM_EVERY + (this.slots.size >> 2)) === 0;
-    if (!isDue && !this.isNodeFull && !this.isUncommittedFull) return false;
+    const isSumDue = ++this.stallChecks % (DIRTY_SUM_INTERVAL + (this.slots.size >> 2)) === 0;
+    if (!isSumDue && !this.isNodeStalled && !this.isUncommittedFull) return false;
     const { dirtyBytes, uncommittedBytes } = this;
     const { dirtyBytesTarget, dirtyBytesMax } = this.settings;
-    if (dirtyBytes > dirtyBytesTarget) void this.round();
+    if (dirtyBytes > dirtyBytesTarget) void this.runRound();
     // A group without a majority must not hold up the others: what waits for a commit has a bound of its own.
     this.isUncommittedFull = uncommittedBytes > dirtyBytesTarget;
-    this.isNodeFull = dirtyBytes - uncommittedBytes > dirtyBytesMax;
-    return this.isNodeFull;
+    this.isNodeStalled = dirtyBytes - uncommittedBytes > dirtyBytesMax;
+    return this.isNodeStalled;
   };
 
   /** Freezes a slot that rounds keep missing. Under load every round may find it in the middle of an entry, and its log would grow without end. */
-  private freezeBetweenEntries(slot: Checkpointed): void {
-    this.refused.delete(slot);
-    if (slot.freeze() !== undefined) void this.round();
+  private freezeBetweenEntries(slot: CheckpointTarget): void {
+    this.missedRounds.delete(slot);
+    if (slot.freeze() !== undefined) void this.runRound();
   }
 
   private get uncommittedBytes(): number {
@@ -259,17 +265,17 @@ export class Checkpointer {
   }
 
   /** Writes everything that is dirty now; concurrent calls share one round. */
-  round(): Promise<void> {
+  runRound(): Promise<void> {
     if (this.closed) return Promise.resolve();
     this.running ??= this.exclusive(() => this.writeAll()).then(
       () => {
         this.running = undefined;
         // A slot became full when the round had nothing left to write: no other event would begin another round.
-        if (this.fullSlots().some((slot) => !this.refused.has(slot))) void this.round();
+        if (this.stalledSlots().some((slot) => !this.missedRounds.has(slot))) void this.runRound();
       },
-      (why) => {
+      (error) => {
         this.closed = true;
-        this.fatal(why);
+        this.fatal(error);
       },
     );
     return this.running;
@@ -280,100 +286,109 @@ export class Checkpointer {
     this.timer?.cancel();
     this.closed = true;
     await this.running;
-    await this.turn;
+    await this.lockTail;
   }
 
   private async writeAll(): Promise<void> {
-    const left = new Set(this.slots);
-    const refusedBefore = this.refused;
-    this.refused = new Map();
-    for (let turn = 0; left.size > 0; turn++) {
+    const remaining = new Set(this.slots);
+    const previouslyMissed = this.missedRounds;
+    this.missedRounds = new Map();
+    for (let batchNumber = 0; remaining.size > 0; batchNumber++) {
       // Full slots hold up writers, so they come first, even if this round has already written them. Every second batch the others come first.
-      const full = this.fullSlots();
-      const order = new Set(turn % 2 === 0 ? [...full, ...left] : [...left, ...full]);
-      const taken = this.freezeSome(order, left, refusedBefore);
-      if (taken.length > 0) await this.write(taken);
+      const stalled = this.stalledSlots();
+      const order = new Set(batchNumber % 2 === 0 ? [...stalled, ...remaining] : [...remaining, ...stalled]);
+      const frozenSlots = this.freezeBatch(order, remaining, previouslyMissed);
+      if (frozenSlots.length > 0) await this.write(frozenSlots);
     }
     try {
-      this.clearedSteps = 0;
-      await this.garbage.clear(() => this.takeStep());
-      this.clearedSteps = 0;
+      this.gcSteps = 0;
+      await this.stateGc.collect(() => this.acquireGcStep());
+      this.gcSteps = 0;
       const states = [...this.slots].map(({ state }) => state);
-      await this.reclaimer.round(states, () => this.takeStep());
-      if (!this.closed) await this.space.round(() => !this.hasUrgentWork);
-    } catch (why) {
+      await this.pageGc.runRound(states, () => this.acquireGcStep());
+      if (!this.closed) await this.space.runRound(() => !this.hasUrgentWork);
+    } catch (error) {
       // The disk was full meanwhile. The next round writes the rest.
-      if (!(why instanceof EngineReopened)) throw why;
+      if (!(error instanceof EngineReopened)) throw error;
     }
   }
 
   /** Freezes slots in this order until a batch is full. */
-  private freezeSome(
-    order: Iterable<Checkpointed>,
-    left: Set<Checkpointed>,
-    refusedBefore: ReadonlyMap<Checkpointed, number>,
+  private freezeBatch(
+    order: Iterable<CheckpointTarget>,
+    remaining: Set<CheckpointTarget>,
+    previouslyMissed: ReadonlyMap<CheckpointTarget, number>,
   ): FrozenSlot[] {
-    const taken: FrozenSlot[] = [];
+    const frozenSlots: FrozenSlot[] = [];
     let bytes = 0;
     for (const slot of order) {
       bytes += slot.state.unfrozenBytes;
-      if (taken.length > 0 && bytes > this.settings.checkpointBytesMax) break;
-      left.delete(slot);
+      if (frozenSlots.length > 0 && bytes > this.settings.checkpointBytesMax) break;
+      remaining.delete(slot);
       const freeze = this.slots.has(slot) ? slot.freeze() : undefined;
-      if (freeze !== undefined) taken.push({ slot, replicaId: slot.replicaId, ...freeze });
-      else this.refused.set(slot, 1 + (refusedBefore.get(slot) ?? 0));
+      if (freeze !== undefined) frozenSlots.push({ slot, replicaId: slot.replicaId, ...freeze });
+      else this.missedRounds.set(slot, 1 + (previouslyMissed.get(slot) ?? 0));
     }
-    return taken;
+    return frozenSlots;
   }
 
-  private isFull({ state }: Checkpointed): boolean {
+  private isOverDirtyLimit({ state }: CheckpointTarget): boolean {
     const { unfrozenBytes, pages } = state;
     const { checkpointBytesMax, slotDirtyBytesMax } = this.settings;
     return unfrozenBytes >= slotDirtyBytesMax || unfrozenBytes - pages.unfrozenBytes >= checkpointBytesMax;
   }
 
-  private fullSlots(): Checkpointed[] {
-    return [...this.slots].filter((slot) => this.isFull(slot));
+  private stalledSlots(): CheckpointTarget[] {
+    return [...this.slots].filter((slot) => this.isOverDirtyLimit(slot));
   }
 
-  private async write(taken: readonly FrozenSlot[], more: readonly EngineWrite[] = []): Promise<void> {
+  private async write(
+    frozenSlots: readonly FrozenSlot[],
+    extraWrites: readonly EngineWrite[] = [],
+  ): Promise<void> {
     const { engine, settings } = this;
     const bytesMax = settings.checkpointBytesMax;
     /** Writes that remove the garbage marks from new states. */
-    const unmarks: EngineWrite[] = [];
-    for (const { replicaId, frozen } of taken.filter((one) => isLarge(one.frozen, bytesMax))) {
-      const named = await engine.get(nodeKey('state', replicaId));
-      if (named?.readUInt32BE() !== frozen.stateId)
-        unmarks.push(await this.garbage.mark(frozen.stateId, this.ids.counterWrites()));
-      await writeAhead(engine, frozen, bytesMax);
+    const markerDeletes: EngineWrite[] = [];
+    for (const { replicaId, frozen } of frozenSlots.filter((frozenSlot) =>
+      exceedsBatch(frozenSlot.frozen, bytesMax),
+    )) {
+      const statePointer = await engine.get(nodeKey('state', replicaId));
+      if (statePointer?.readUInt32BE() !== frozen.stateId)
+        markerDeletes.push(await this.stateGc.markAsGarbage(frozen.stateId, this.ids.counterWrites()));
+      await writeNewPages(engine, frozen, bytesMax);
     }
-    const rootSwitch = new RootSwitch(taken, [...this.ids.counterWrites(), ...unmarks, ...more], bytesMax);
+    const rootSwitch = new RootSwitch(
+      frozenSlots,
+      [...this.ids.counterWrites(), ...markerDeletes, ...extraWrites],
+      bytesMax,
+    );
     await engine.write(rootSwitch, { sync: true });
     // At once: a reader must not be given the slot's previous stored state, which may be cleared soon.
-    for (const { slot, frozen, meta } of taken) slot.checkpointed(meta, frozen.stateId);
+    for (const { slot, frozen, meta } of frozenSlots) slot.onCheckpointed(meta, frozen.stateId);
     // Each in a turn of its own, as thawing and evicting take time. What is still frozen is also in memory, so reads are correct.
-    for (const { slot } of taken) {
+    for (const { slot } of frozenSlots) {
       slot.thaw();
-      await nextTurn(this.env);
+      await yieldToEventLoop(this.env);
     }
   }
 
   /** Whether the round may take one more step of clearing. Pauses first: clearing is not urgent, and clients need the processor. */
-  private async takeStep(): Promise<boolean> {
-    const clearingRestMs = this.space.isDiskLow ? 0 : this.settings.clearingRestMs;
-    if (this.clearedSteps > 0 && clearingRestMs > 0 && this.mayClear) await pause(this.env, clearingRestMs);
-    const { mayClear } = this;
-    if (mayClear) this.clearedSteps++;
-    return mayClear;
+  private async acquireGcStep(): Promise<boolean> {
+    const gcPauseMs = this.space.isDiskLow ? 0 : this.settings.gcPauseMs;
+    if (this.gcSteps > 0 && gcPauseMs > 0 && this.mayRunGc) await pause(this.env, gcPauseMs);
+    const { mayRunGc } = this;
+    if (mayRunGc) this.gcSteps++;
+    return mayRunGc;
   }
 
-  private get mayClear(): boolean {
-    const stepsMax = this.space.isDiskLow ? LOW_DISK_STEPS_MAX : CLEARED_STEPS_MAX;
-    return this.clearedSteps === 0 || (this.clearedSteps < stepsMax && !this.hasUrgentWork);
+  private get mayRunGc(): boolean {
+    const stepsMax = this.space.isDiskLow ? LOW_DISK_GC_STEPS_MAX : GC_STEPS_MAX;
+    return this.gcSteps === 0 || (this.gcSteps < stepsMax && !this.hasUrgentWork);
   }
 
   private get hasUrgentWork(): boolean {
     const { closed, queued, dirtyBytes, settings } = this;
-    return closed || queued > 0 || dirtyBytes > settings.dirtyBytesTarget || this.fullSlots().length > 0;
+    return closed || queued > 0 || dirtyBytes > settings.dirtyBytesTarget || this.stalledSlots().length > 0;
   }
 }

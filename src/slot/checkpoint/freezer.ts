@@ -21,7 +21,7 @@ interface Frozen {
 }
 
 /** The slot (slot.ts) as its freezer sees it. */
-export interface FreezerHost {
+export interface FreezerDeps {
   /** `configuration` is the one in effect after the last settled entry. */
   readonly status: { readonly configuration: Configuration };
   wake(): void;
@@ -37,7 +37,7 @@ export class Freezer {
       Applier<unknown>,
       'index' | 'term' | 'settledIndex' | 'isMidEntry' | 'isCatchingUp'
     >,
-    private readonly host: FreezerHost,
+    private readonly deps: FreezerDeps,
   ) {}
 
   /** The frozen state, if it may be written now. */
@@ -48,8 +48,8 @@ export class Freezer {
     return { frozen: state, meta: { ...meta, configuration } };
   }
 
-  settled(index: number): void {
-    if (this.frozen?.meta.appliedIndex === index) this.frozen.configuration = this.host.status.configuration;
+  onSettled(index: number): void {
+    if (this.frozen?.meta.appliedIndex === index) this.frozen.configuration = this.deps.status.configuration;
   }
 
   /** Called when the frozen state is in the engine, or was dropped because another state replaces it. */
@@ -80,11 +80,11 @@ export class Freezer {
     };
     const isCommitted = applier.index === applier.settledIndex;
     // Applying may have waited for this: there is room for more dirty data now.
-    this.host.wake();
+    this.deps.wake();
     return {
       state: state.freeze(),
       meta,
-      configuration: isCommitted ? this.host.status.configuration : undefined,
+      configuration: isCommitted ? this.deps.status.configuration : undefined,
     };
   }
 }

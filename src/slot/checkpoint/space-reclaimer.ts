@@ -26,7 +26,7 @@ export class SpaceReclaimer {
   }
 
   /** Compacts at least one slice if any is due, and further ones while the disk is low and `mayContinue` allows. */
-  async round(mayContinue: () => boolean): Promise<void> {
+  async runRound(mayContinue: () => boolean): Promise<void> {
     if (!this.isDiskLow && !this.isActive) return;
     const deadlineMs = this.env.monotonicMs() + ROUND_MS_MAX;
     do {

@@ -6,16 +6,16 @@
  */
 
 import type { Engine, EngineWrite } from '../../storage/engine/engine.js';
-import { firstRows, nextRows } from '../../storage/engine/rows.js';
+import { readFirstRows, readNextRows } from '../../storage/engine/rows.js';
 import { invariant } from '../../util/assert.js';
 import { nodeAreaRange, nodeKey, parseNodeKey, stateRange } from '../model/key-encoding.js';
 
 /** Rows removed in one step. */
-const CLEARED_ROWS = 1000;
+const ROWS_PER_STEP = 1000;
 
-export class Garbage {
+export class StateGc {
   /** The state that is being cleared, and the row at which to go on. */
-  private clearing: { readonly stateId: number; readonly from: Buffer } | undefined;
+  private resumeAt: { readonly stateId: number; readonly from: Buffer } | undefined;
 
   constructor(
     private readonly engine: Engine,
@@ -27,27 +27,27 @@ export class Garbage {
    * Marks a new state as garbage before its first row is written, so that it is cleared if the node crashes before a pointer names it. `more` is
    * written with the mark: the counter of state ids, so that the id is never reused. Resolves with the write that removes the mark.
    */
-  async mark(stateId: number, more: readonly EngineWrite[]): Promise<EngineWrite> {
+  async markAsGarbage(stateId: number, extraWrites: readonly EngineWrite[]): Promise<EngineWrite> {
     const key = nodeKey('garbage', stateId);
-    await this.engine.write([{ kind: 'put', key, value: Buffer.alloc(0) }, ...more], { sync: true });
+    await this.engine.write([{ kind: 'put', key, value: Buffer.alloc(0) }, ...extraWrites], { sync: true });
     return { kind: 'delete', key };
   }
 
-  /** Clears states as long as `mayGoOn` allows, which is called before each step. */
-  async clear(mayGoOn: () => Promise<boolean>): Promise<void> {
-    for (let id = await this.next(); id !== undefined; id = await this.next()) {
-      if (!(await this.clearSome(id, mayGoOn))) return;
-      const marks = (['garbage', 'parts'] as const).map((area) => nodeKey(area, id));
+  /** Clears states as long as `mayContinue` allows, which is called before each step. */
+  async collect(mayContinue: () => Promise<boolean>): Promise<void> {
+    for (let id = await this.nextGarbageState(); id !== undefined; id = await this.nextGarbageState()) {
+      if (!(await this.deleteRows(id, mayContinue))) return;
+      const markerKeys = (['garbage', 'parts'] as const).map((area) => nodeKey(area, id));
       await this.engine.write(
-        marks.map((key) => ({ kind: 'delete', key })),
+        markerKeys.map((key) => ({ kind: 'delete', key })),
         { sync: true },
       );
     }
   }
 
-  private async next(): Promise<number | undefined> {
+  private async nextGarbageState(): Promise<number | undefined> {
     // Read one more than there are reserved states: if any state may be cleared, one is among these.
-    const stateIds = await firstRows(
+    const stateIds = await readFirstRows(
       this.engine,
       nodeAreaRange('garbage'),
       this.reserved.size + 1,
@@ -57,26 +57,26 @@ export class Garbage {
   }
 
   /** Clears a part of the state. Returns whether nothing of it is left. */
-  private async clearSome(stateId: number, mayGoOn: () => Promise<boolean>): Promise<boolean> {
+  private async deleteRows(stateId: number, mayContinue: () => Promise<boolean>): Promise<boolean> {
     const { from, to } = stateRange(stateId);
     // Deleted rows still cost an iterator that walks over them: go on where the last round stopped.
     const rows = this.engine.iterate({
-      from: this.clearing?.stateId === stateId ? this.clearing.from : from,
+      from: this.resumeAt?.stateId === stateId ? this.resumeAt.from : from,
       to,
       keysOnly: true,
     });
-    const next = (): Promise<EngineWrite[]> =>
-      nextRows(rows, CLEARED_ROWS, (key) => ({ kind: 'delete', key }));
-    let batch = await next();
-    while (batch.length > 0 && (await mayGoOn())) {
+    const nextBatch = (): Promise<EngineWrite[]> =>
+      readNextRows(rows, ROWS_PER_STEP, (key) => ({ kind: 'delete', key }));
+    let batch = await nextBatch();
+    while (batch.length > 0 && (await mayContinue())) {
       invariant(!this.reserved.has(stateId), 'a state is cleared that a snapshot is written to', { stateId });
       // Synced: the marker, which goes last, may not vanish before what it marks, and LevelDB promises that of no unsynced batch.
       await this.engine.write(batch, { sync: true });
-      batch = await next();
+      batch = await nextBatch();
     }
     await rows.close();
     const [first] = batch;
-    this.clearing = first && { stateId, from: first.key };
+    this.resumeAt = first && { stateId, from: first.key };
     return first === undefined;
   }
 }

@@ -6,10 +6,10 @@ import { nodeKey } from '../model/key-encoding.js';
 
 export class StateIds {
   /** The highest id that the engine's counter covers. */
-  private counted: number;
+  private persisted: number;
 
   constructor(private last: number) {
-    this.counted = last;
+    this.persisted = last;
   }
 
   /** The next id. The engine's counter is written with the first checkpoint that uses it. */
@@ -18,14 +18,14 @@ export class StateIds {
   }
 
   /** Skips all ids up to this one, which were given out whatever the engine's counter says. */
-  skip(last: number): void {
+  skipPast(last: number): void {
     this.last = Math.max(this.last, last);
   }
 
   /** Writes that make the engine's counter cover every id given so far. */
   counterWrites(): EngineWrite[] {
-    if (this.last === this.counted) return [];
-    this.counted = this.last;
+    if (this.last === this.persisted) return [];
+    this.persisted = this.last;
     return [{ kind: 'put', key: nodeKey('counter', 0), value: u32(this.last) }];
   }
 }

@@ -8,33 +8,33 @@ import { invariant } from '../../util/assert.js';
 import { ByteReader, ByteWriter, FormatError, u32 } from '../../util/bytes.js';
 import { nodeKey } from '../model/key-encoding.js';
 
-const MARK_VERSION = 1;
+const SNAPSHOT_RECORD_VERSION = 1;
 
 /** The batch that makes a marked state the replica's own. Idempotent. */
 export function rootSwitchWrites(
   replicaId: number,
   stateId: number,
-  leftBehind: readonly number[],
+  obsoleteStateIds: readonly number[],
 ): readonly EngineWrite[] {
-  invariant(!leftBehind.includes(stateId), 'a state would replace itself', { replicaId, stateId });
+  invariant(!obsoleteStateIds.includes(stateId), 'a state would replace itself', { replicaId, stateId });
   return [
     { kind: 'put', key: nodeKey('state', replicaId), value: u32(stateId) },
     { kind: 'delete', key: nodeKey('garbage', stateId) },
-    ...leftBehind.map((id): EngineWrite => {
+    ...obsoleteStateIds.map((id): EngineWrite => {
       return { kind: 'put', key: nodeKey('garbage', id), value: Buffer.alloc(0) };
     }),
   ];
 }
 
 /** The payload of the binlog's mark: the state's id. Members, time and the number of keys are in the state's meta row. */
-export function encodeMark(stateId: number): Buffer {
-  return new ByteWriter(5).u8(MARK_VERSION).u32(stateId).finish();
+export function encodeSnapshotRecord(stateId: number): Buffer {
+  return new ByteWriter(5).u8(SNAPSHOT_RECORD_VERSION).u32(stateId).finish();
 }
 
-export function decodeMark(mark: Buffer): number {
-  const input = new ByteReader(mark);
+export function decodeSnapshotRecord(payload: Buffer): number {
+  const input = new ByteReader(payload);
   const version = input.u8();
-  if (version !== MARK_VERSION) throw new FormatError(`snapshot mark version ${version}`);
+  if (version !== SNAPSHOT_RECORD_VERSION) throw new FormatError(`snapshot mark version ${version}`);
   const stateId = input.u32();
   input.end();
   return stateId;

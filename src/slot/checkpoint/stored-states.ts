@@ -7,14 +7,14 @@
  * has reached its index.
  */
 
-import { DamageError } from '../../storage/corruption.js';
+import { CorruptionError } from '../../storage/corruption.js';
 import type { Engine, EngineWrite } from '../../storage/engine/engine.js';
-import { allRows } from '../../storage/engine/rows.js';
+import { readAllRows } from '../../storage/engine/rows.js';
 import { u32 } from '../../util/bytes.js';
 import { pushAll } from '../../util/lists.js';
 import { metaKey, nodeAreaRange, nodeKey, parseNodeKey } from '../model/key-encoding.js';
 import { decodeMeta, type StateMeta } from '../state/record-codec.js';
-import { decodeMark, rootSwitchWrites } from './state-switch.js';
+import { decodeSnapshotRecord, rootSwitchWrites } from './state-switch.js';
 
 export interface StoredState {
   readonly stateId: number;
@@ -24,28 +24,28 @@ export interface StoredState {
 }
 
 /** The pointer of a replica made by a split, until its first checkpoint. Earlier versions refuse an engine with such rows. */
-export function splitPointer(stateId: number): Buffer {
+export function encodeSplitPointer(stateId: number): Buffer {
   return Buffer.concat([u32(stateId), Buffer.from([1])]);
 }
 
 export interface StoredStates {
   readonly byReplica: ReadonlyMap<number, StoredState>;
   /** Complete states that no pointer names: abandoned, or received and not installed. */
-  readonly unnamed: ReadonlyMap<number, StoredState>;
+  readonly unreferenced: ReadonlyMap<number, StoredState>;
   readonly lastStateId: number;
 }
 
 /** A replica as the binlog has it. */
-export interface MarkedReplica {
+export interface BinlogReplica {
   readonly replicaId: number;
-  readonly snapshot: { readonly index: number; readonly term: number; readonly mark: Buffer } | undefined;
+  readonly snapshot: { readonly index: number; readonly term: number; readonly metadata: Buffer } | undefined;
 }
 
 export async function readStoredStates(engine: Engine): Promise<StoredStates> {
-  const pointers = (await rowsOf(engine, 'state')).map(([replicaId, value]) => {
+  const pointers = (await readNodeRows(engine, 'state')).map(([replicaId, value]) => {
     return [replicaId, value.readUInt32BE(), value.length > 4] as const;
   });
-  const metas = await metasOf(
+  const metas = await readMetas(
     engine,
     pointers.map(([, stateId]) => stateId),
   );
@@ -53,39 +53,42 @@ export async function readStoredStates(engine: Engine): Promise<StoredStates> {
   for (const [replicaId, stateId, isFromSplit] of pointers) {
     const stored = metas.get(stateId);
     if (stored === undefined)
-      throw new DamageError(`engine: state ${stateId} of replica ${replicaId} has no meta`);
+      throw new CorruptionError(`engine: state ${stateId} of replica ${replicaId} has no meta`);
     byReplica.set(replicaId, isFromSplit ? { ...stored, isFromSplit } : stored);
   }
-  const garbage = (await rowsOf(engine, 'garbage')).map(([stateId]) => stateId);
+  const garbage = (await readNodeRows(engine, 'garbage')).map(([stateId]) => stateId);
   const counter = await engine.get(nodeKey('counter', 0));
   return {
     byReplica,
-    unnamed: await metasOf(engine, garbage),
+    unreferenced: await readMetas(engine, garbage),
     lastStateId: counter?.readUInt32BE() ?? 0,
   };
 }
 
 /** The state that the replica goes on from: its pointer's, or that of a newer mark. */
-export function storedStateOf(states: StoredStates, replica: MarkedReplica): StoredState | undefined {
-  const pointed = states.byReplica.get(replica.replicaId);
+export function resolveStoredState(states: StoredStates, replica: BinlogReplica): StoredState | undefined {
+  const current = states.byReplica.get(replica.replicaId);
   const { snapshot } = replica;
-  if (snapshot === undefined || snapshot.index <= (pointed?.meta.appliedIndex ?? 0)) return pointed;
-  const marked = states.unnamed.get(decodeMark(snapshot.mark));
-  const { appliedIndex, appliedTerm } = marked?.meta ?? { appliedIndex: 0, appliedTerm: 0 };
+  if (snapshot === undefined || snapshot.index <= (current?.meta.appliedIndex ?? 0)) return current;
+  const snapshotState = states.unreferenced.get(decodeSnapshotRecord(snapshot.metadata));
+  const { appliedIndex, appliedTerm } = snapshotState?.meta ?? { appliedIndex: 0, appliedTerm: 0 };
   // The engine may have lost the marked state: then entries are missing between the pointed state and the log, and the replica is damaged.
-  return appliedIndex === snapshot.index && appliedTerm === snapshot.term ? marked : pointed;
+  return appliedIndex === snapshot.index && appliedTerm === snapshot.term ? snapshotState : current;
 }
 
 /** The index from which each replica's log must go on: 0 when the state was made by a split and the log doesn't know it yet. */
-export function appliedIn(states: StoredStates): (replica: MarkedReplica) => number {
+export function appliedIndexLookup(states: StoredStates): (replica: BinlogReplica) => number {
   return (replica) => {
-    const stored = storedStateOf(states, replica);
-    return stored === undefined || isUnbegun(replica, stored) ? 0 : stored.meta.appliedIndex;
+    const stored = resolveStoredState(states, replica);
+    return stored === undefined || lacksSplitRecord(replica, stored) ? 0 : stored.meta.appliedIndex;
   };
 }
 
 /** Whether the replica was made by a split, and the binlog still lacks the mark with which its log begins. */
-export function isUnbegun({ snapshot }: Pick<MarkedReplica, 'snapshot'>, stored: StoredState): boolean {
+export function lacksSplitRecord(
+  { snapshot }: Pick<BinlogReplica, 'snapshot'>,
+  stored: StoredState,
+): boolean {
   return stored.isFromSplit === true && snapshot === undefined;
 }
 
@@ -93,18 +96,18 @@ export function isUnbegun({ snapshot }: Pick<MarkedReplica, 'snapshot'>, stored:
 export async function finishInstalls(
   engine: Engine,
   states: StoredStates,
-  replicas: Iterable<MarkedReplica>,
+  replicas: Iterable<BinlogReplica>,
 ): Promise<ReadonlyMap<number, StoredState>> {
   const byReplica = new Map(states.byReplica);
   const batch: EngineWrite[] = [];
   for (const replica of replicas) {
     const { replicaId } = replica;
-    const pointed = states.byReplica.get(replicaId);
-    const stored = storedStateOf(states, replica);
-    if (stored === undefined || stored === pointed) continue;
+    const current = states.byReplica.get(replicaId);
+    const stored = resolveStoredState(states, replica);
+    if (stored === undefined || stored === current) continue;
     pushAll(
       batch,
-      rootSwitchWrites(replicaId, stored.stateId, pointed === undefined ? [] : [pointed.stateId]),
+      rootSwitchWrites(replicaId, stored.stateId, current === undefined ? [] : [current.stateId]),
     );
     byReplica.set(replicaId, stored);
   }
@@ -113,20 +116,23 @@ export async function finishInstalls(
 }
 
 /** The highest state id that a mark names: an engine that has lost its counter must not give it out for another state. */
-export function lastMarkedState(replicas: Iterable<MarkedReplica>): number {
+export function maxSnapshotStateId(replicas: Iterable<BinlogReplica>): number {
   let last = 0;
   for (const { snapshot } of replicas)
-    if (snapshot !== undefined) last = Math.max(last, decodeMark(snapshot.mark));
+    if (snapshot !== undefined) last = Math.max(last, decodeSnapshotRecord(snapshot.metadata));
   return last;
 }
 
-async function rowsOf(engine: Engine, area: 'state' | 'garbage'): Promise<[id: number, value: Buffer][]> {
-  const rows = await allRows(engine, nodeAreaRange(area));
+async function readNodeRows(
+  engine: Engine,
+  area: 'state' | 'garbage',
+): Promise<[id: number, value: Buffer][]> {
+  const rows = await readAllRows(engine, nodeAreaRange(area));
   return rows.map(([key, value]) => [parseNodeKey(key), value]);
 }
 
 /** States that have a meta row. */
-async function metasOf(engine: Engine, stateIds: readonly number[]): Promise<Map<number, StoredState>> {
+async function readMetas(engine: Engine, stateIds: readonly number[]): Promise<Map<number, StoredState>> {
   const rows = await engine.getMany(stateIds.map(metaKey));
   const found = new Map<number, StoredState>();
   stateIds.forEach((stateId, i) => {

@@ -5,31 +5,31 @@ export interface Source {
   /** Rows of several ranges are merged by their keys, ignoring the state id (the first four bytes). */
   readonly ranges: readonly EngineRange[];
   /** One filter for each range; without it all rows are kept. */
-  readonly keeps?: readonly ((key: Buffer) => boolean)[];
+  readonly filters?: readonly ((key: Buffer) => boolean)[];
 }
 
 type Row = readonly [key: Buffer, value: Buffer];
 
 /** Rows read from a range at a time, when several are merged. */
-const STEP_ROWS = 100;
+const ROWS_PER_READ = 100;
 
-export class RowsInOrder implements EngineIterator {
+export class MergingIterator implements EngineIterator {
   /** All iterators are made at once, because a view must know all of its ranges before the next write. */
-  private readonly sources: readonly SourceRows[];
+  private readonly sources: readonly SourceIterator[];
   private at = 0;
 
   constructor(
     engine: Pick<Engine, 'iterate'>,
     sources: readonly Source[],
-    private readonly named: (key: Buffer) => Buffer,
+    private readonly toLogicalKey: (key: Buffer) => Buffer,
   ) {
-    this.sources = sources.map((source) => new SourceRows(engine, source));
+    this.sources = sources.map((source) => new SourceIterator(engine, source));
   }
 
   async next(count: number): Promise<readonly Row[]> {
     for (; this.at < this.sources.length; this.at++) {
       const rows = await this.sources[this.at]!.next(count);
-      if (rows.length > 0) return rows.map(([key, value]) => [this.named(key), value]);
+      if (rows.length > 0) return rows.map(([key, value]) => [this.toLogicalKey(key), value]);
     }
     return [];
   }
@@ -39,13 +39,13 @@ export class RowsInOrder implements EngineIterator {
   }
 }
 
-class SourceRows {
+class SourceIterator {
   private readonly cursors: readonly Cursor[];
 
   private readonly isBackwards: boolean;
 
-  constructor(engine: Pick<Engine, 'iterate'>, { ranges, keeps }: Source) {
-    this.cursors = ranges.map((range, i) => new Cursor(engine.iterate(range), keeps?.[i]));
+  constructor(engine: Pick<Engine, 'iterate'>, { ranges, filters }: Source) {
+    this.cursors = ranges.map((range, i) => new Cursor(engine.iterate(range), filters?.[i]));
     this.isBackwards = ranges[0]?.isBackwards === true;
   }
 
@@ -56,9 +56,9 @@ class SourceRows {
     const rows: Row[] = [];
     while (rows.length < count) {
       // Return the rows found so far rather than wait for the engine.
-      if (rows.length > 0 && this.cursors.some(({ isEmpty }) => isEmpty)) break;
+      if (rows.length > 0 && this.cursors.some(({ needsFill }) => needsFill)) break;
       for (const cursor of this.cursors) await cursor.fill();
-      const heads = this.cursors.filter(({ head }) => head !== undefined).sort(byHead);
+      const heads = this.cursors.filter(({ head }) => head !== undefined).sort(compareHeads);
       const next = this.isBackwards ? heads.at(-1) : heads[0];
       if (next === undefined) break;
       rows.push(next.shift());
@@ -74,16 +74,16 @@ class SourceRows {
 class Cursor {
   private rows: readonly Row[] = [];
   private at = 0;
-  private isOver = false;
+  private isExhausted = false;
 
   constructor(
     private readonly cursor: EngineIterator,
-    private readonly keeps: ((key: Buffer) => boolean) | undefined,
+    private readonly filter: ((key: Buffer) => boolean) | undefined,
   ) {}
 
   /** True when no row is in memory and there may be more to read. */
-  get isEmpty(): boolean {
-    return this.head === undefined && !this.isOver;
+  get needsFill(): boolean {
+    return this.head === undefined && !this.isExhausted;
   }
 
   get head(): Row | undefined {
@@ -95,11 +95,11 @@ class Cursor {
   }
 
   /** Reads until there is a row, or the range has ended. */
-  async fill(count = STEP_ROWS): Promise<void> {
-    while (this.isEmpty) {
+  async fill(count = ROWS_PER_READ): Promise<void> {
+    while (this.needsFill) {
       const rows = await this.cursor.next(count);
-      this.isOver = rows.length === 0;
-      this.rows = this.keeps === undefined ? rows : rows.filter(([key]) => this.keeps!(key));
+      this.isExhausted = rows.length === 0;
+      this.rows = this.filter === undefined ? rows : rows.filter(([key]) => this.filter!(key));
       this.at = 0;
     }
   }
@@ -117,6 +117,6 @@ class Cursor {
   }
 }
 
-function byHead(one: Cursor, other: Cursor): number {
-  return Buffer.compare(one.head![0].subarray(4), other.head![0].subarray(4));
+function compareHeads(a: Cursor, b: Cursor): number {
+  return Buffer.compare(a.head![0].subarray(4), b.head![0].subarray(4));
 }

@@ -13,7 +13,7 @@
  * (model/page-keys.ts). A renamed key keeps its pages, so they are copied before a split that would separate them from it (node/splits/splits.ts).
  */
 
-import { PARTED_ROWS } from '../../storage/engine/checksum-engine.js';
+import { RANGE_MAPPED_VERSION_ROW } from '../../storage/engine/checksum-engine.js';
 import type {
   Engine,
   EngineBatch,
@@ -24,9 +24,9 @@ import type {
   WriteOptions,
 } from '../../storage/engine/engine.js';
 import { ReadViews, type UndoSpace, type ViewableEngine } from '../../storage/engine/read-view.js';
-import { allRows } from '../../storage/engine/rows.js';
+import { readAllRows } from '../../storage/engine/rows.js';
 import { invariant } from '../../util/assert.js';
-import { ByteReader, ByteWriter, packed } from '../../util/bytes.js';
+import { ByteReader, ByteWriter, toLatin1 } from '../../util/bytes.js';
 import {
   nodeAreaRange,
   nodeKey,
@@ -45,98 +45,103 @@ import {
   type Position,
   positionOfKey,
 } from '../model/position.js';
-import { RowsInOrder, type Source } from './merging-iterator.js';
+import { MergingIterator, type Source } from './merging-iterator.js';
 
 /** An interval of keys, and the state id under which their rows lie. */
-export interface StatePart extends Interval {
-  readonly under: number;
+export interface RangeMapping extends Interval {
+  readonly physicalId: number;
 }
 
-// The u16 after the state id says which kind of row a key names. These kinds follow records and pages; `OWN` rows always lie under the state's own id.
-const EXPIRIES = 0x8000;
-const RECLAIMS = 0x9000;
-const OWN = 0xa000;
-const END = 0x10000;
+// The u16 after the state id says which kind of row a key names. These kinds follow records and pages; `UNMAPPED_AREA` rows always lie under the state's own id.
+const EXPIRY_AREA = 0x8000;
+const RECLAIM_AREA = 0x9000;
+const UNMAPPED_AREA = 0xa000;
+const AREA_END = 0x10000;
 
-export class PartedEngine implements ViewableEngine {
+export class RangeMappedEngine implements ViewableEngine {
   /** States whose parts are deleted. Until the next handover they can still be read: a slot uses its old state until it has the new one. */
-  private readonly left = new Set<number>();
+  private readonly deletedStates = new Set<number>();
   /** Views track the keys under which rows are stored, so a view stays valid when a split or a merge hands its rows to another state. */
   private readonly views: ReadViews;
 
   /** `parted` are the parts that `open` has found. */
   constructor(
     private readonly engine: Engine,
-    private readonly parted = new Map<number, readonly StatePart[]>(),
+    private readonly mappingsByState = new Map<number, readonly RangeMapping[]>(),
   ) {
     this.views = new ReadViews(engine);
   }
 
-  static async open(engine: Engine): Promise<PartedEngine> {
-    const rows = await allRows(engine, nodeAreaRange('parts'));
-    return new PartedEngine(
+  static async open(engine: Engine): Promise<RangeMappedEngine> {
+    const rows = await readAllRows(engine, nodeAreaRange('parts'));
+    return new RangeMappedEngine(
       engine,
-      new Map(rows.map(([key, value]) => [parseNodeKey(key), decodeParts(value)])),
+      new Map(rows.map(([key, value]) => [parseNodeKey(key), decodeMappings(value)])),
     );
   }
 
   /** A state's parts, in order. `whole` is the interval of the whole table. */
-  partsOf(stateId: number, whole: Interval): readonly StatePart[] {
-    return this.parted.get(stateId) ?? [{ ...whole, under: stateId }];
+  mappingsOf(stateId: number, tableInterval: Interval): readonly RangeMapping[] {
+    return this.mappingsByState.get(stateId) ?? [{ ...tableInterval, physicalId: stateId }];
   }
 
   /** Sets where the state's rows lie from now on. The writes belong into the batch that first names the state. */
-  lay(stateId: number, parts: readonly StatePart[]): readonly EngineWrite[] {
-    for (const left of this.left) this.parted.delete(left);
-    this.left.clear();
-    this.parted.set(stateId, parts);
-    return [{ kind: 'put', key: nodeKey('parts', stateId), value: encodeParts(parts) }, PARTED_ROWS];
+  setMappings(stateId: number, mappings: readonly RangeMapping[]): readonly EngineWrite[] {
+    for (const deletedId of this.deletedStates) this.mappingsByState.delete(deletedId);
+    this.deletedStates.clear();
+    this.mappingsByState.set(stateId, mappings);
+    return [
+      { kind: 'put', key: nodeKey('parts', stateId), value: encodeMappings(mappings) },
+      RANGE_MAPPED_VERSION_ROW,
+    ];
   }
 
   get(key: Buffer): Promise<Buffer | undefined> {
-    return this.engine.get(this.found(key));
+    return this.engine.get(this.keyForRead(key));
   }
 
   getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]> {
-    return this.engine.getMany(this.parted.size === 0 ? keys : keys.map(this.found));
+    return this.engine.getMany(this.mappingsByState.size === 0 ? keys : keys.map(this.keyForRead));
   }
 
   async write(batch: EngineBatch, options: WriteOptions): Promise<void> {
-    if (this.parted.size === 0) return this.views.write(batch, options);
-    const placed = new PlacedBatch(batch, this.placed);
-    await this.views.write(placed, options);
-    for (const stateId of placed.left) this.left.add(stateId);
+    if (this.mappingsByState.size === 0) return this.views.write(batch, options);
+    const mappedBatch = new MappedBatch(batch, this.keyForWrite);
+    await this.views.write(mappedBatch, options);
+    for (const stateId of mappedBatch.deletedStates) this.deletedStates.add(stateId);
   }
 
   iterate(range: EngineRange): EngineIterator {
-    return this.iterateParts(this.engine, range);
+    return this.iterateMapped(this.engine, range);
   }
 
   openView(range: EngineRange, undo: UndoSpace): EngineIterator {
     const view = this.views.open(undo);
-    const rows = this.iterateParts(view, range);
+    const rows = this.iterateMapped(view, range);
     return { next: (count) => rows.next(count), close: async () => view.close() };
   }
 
-  private iterateParts(source: Pick<Engine, 'iterate'>, range: EngineRange): EngineIterator {
+  private iterateMapped(source: Pick<Engine, 'iterate'>, range: EngineRange): EngineIterator {
     const stateId = range.from.readUInt32BE();
-    const parts = this.parted.get(stateId);
-    if (parts === undefined) return source.iterate(range);
-    const sources = sourcesOf(stateId, parts, range);
-    return new RowsInOrder(source, range.isBackwards ? sources.reverse() : sources, (key) =>
-      withState(key, stateId),
+    const mappings = this.mappingsByState.get(stateId);
+    if (mappings === undefined) return source.iterate(range);
+    const sources = sourcesOf(stateId, mappings, range);
+    return new MergingIterator(source, range.isBackwards ? sources.reverse() : sources, (key) =>
+      withStateId(key, stateId),
     );
   }
 
-  async sizeOf(range: EngineRange): Promise<number> {
+  async approximateSize(range: EngineRange): Promise<number> {
     const { engine } = this;
     const stateId = range.from.readUInt32BE();
-    const parts = this.parted.get(stateId);
+    const mappings = this.mappingsByState.get(stateId);
     const ranges =
-      parts === undefined
+      mappings === undefined
         ? [range]
-        : sourcesOf(stateId, parts, range).flatMap((source) => ('keeps' in source ? [] : source.ranges));
-    const sizes = await Promise.all(ranges.map((one) => engine.sizeOf?.(one) ?? 0));
+        : sourcesOf(stateId, mappings, range).flatMap((source) => ('filters' in source ? [] : source.ranges));
+    const sizes = await Promise.all(
+      ranges.map((physicalRange) => engine.approximateSize?.(physicalRange) ?? 0),
+    );
     return sizes.reduce((sum, size) => sum + size, 0);
   }
 
@@ -152,129 +157,129 @@ export class PartedEngine implements ViewableEngine {
     return this.engine.close();
   }
 
-  private readonly placed = (key: Buffer): Buffer => {
-    const placed = this.placeOf(key);
-    invariant(placed !== undefined, 'a row of another state', { key });
-    return placed;
+  private readonly keyForWrite = (key: Buffer): Buffer => {
+    const physicalKey = this.physicalKeyOf(key);
+    invariant(physicalKey !== undefined, 'a row of another state', { key });
+    return physicalKey;
   };
 
   /** Where to look for a row. A read that began before a split may ask for rows that have gone: under the state's own id it finds nothing. */
-  private readonly found = (key: Buffer): Buffer => this.placeOf(key) ?? key;
+  private readonly keyForRead = (key: Buffer): Buffer => this.physicalKeyOf(key) ?? key;
 
-  private placeOf(key: Buffer): Buffer | undefined {
-    const parts = this.parted.get(key.readUInt32BE());
-    const position = parts && positionOfRow(key, isByName(parts[0]!.from));
+  private physicalKeyOf(key: Buffer): Buffer | undefined {
+    const mappings = this.mappingsByState.get(key.readUInt32BE());
+    const position = mappings && positionOfRow(key, isByName(mappings[0]!.from));
     if (position === undefined) return key;
-    const part = parts!.find((one) => isWithin(position, one));
-    return part && withState(key, part.under);
+    const mapping = mappings!.find((candidate) => isWithin(position, candidate));
+    return mapping && withStateId(key, mapping.physicalId);
   }
 }
 
 /** Rewrites a batch's keys lazily, as the engine asks for its rows (storage/engine/engine.ts). */
-class PlacedBatch implements EngineBatch {
+class MappedBatch implements EngineBatch {
   /** States whose parts this batch deletes. */
-  readonly left = new Set<number>();
+  readonly deletedStates = new Set<number>();
 
   constructor(
     private readonly batch: EngineBatch,
-    private readonly placed: (key: Buffer) => Buffer,
+    private readonly keyForWrite: (key: Buffer) => Buffer,
   ) {}
 
   *[Symbol.iterator](): Iterator<EngineWrite> {
     for (const write of this.batch) {
-      if (write.kind === 'delete' && isPartsKey(write.key)) this.left.add(parseNodeKey(write.key));
-      yield { ...write, key: this.placed(write.key) };
+      if (write.kind === 'delete' && isMappingKey(write.key)) this.deletedStates.add(parseNodeKey(write.key));
+      yield { ...write, key: this.keyForWrite(write.key) };
     }
   }
 }
 
-function isPartsKey(key: Buffer): boolean {
+function isMappingKey(key: Buffer): boolean {
   return key.readUInt32BE() === 0 && key.equals(nodeKey('parts', parseNodeKey(key)));
 }
 
 /** The position that decides where a state's row lies; undefined when it always lies under the state's own id. */
 export function positionOfRow(row: Buffer, byName: boolean): Position | undefined {
   const area = row.readUInt16BE(4);
-  if (area < PAGE_AREA) return byName ? packed(parseRecordKey(row).key) : area;
-  if (area < EXPIRIES) return byName ? generationOfPageKey(row).home : area - PAGE_AREA;
-  if (area === EXPIRIES) return positionOfKey(parseExpiryKey(row).key, byName);
-  return area === RECLAIMS ? parseReclaimKey(row).home : undefined;
+  if (area < PAGE_AREA) return byName ? toLatin1(parseRecordKey(row).key) : area;
+  if (area < EXPIRY_AREA) return byName ? generationOfPageKey(row).home : area - PAGE_AREA;
+  if (area === EXPIRY_AREA) return positionOfKey(parseExpiryKey(row).key, byName);
+  return area === RECLAIM_AREA ? parseReclaimKey(row).home : undefined;
 }
 
 /** The engine's ranges that hold a range of the state's rows, in order. */
-function sourcesOf(stateId: number, parts: readonly StatePart[], range: EngineRange): Source[] {
-  const ids = [...new Set(parts.map(({ under }) => under))];
-  const byName = isByName(parts[0]!.from);
-  const isOwn =
-    (under: number) =>
+function sourcesOf(stateId: number, mappings: readonly RangeMapping[], range: EngineRange): Source[] {
+  const ids = [...new Set(mappings.map(({ physicalId }) => physicalId))];
+  const byName = isByName(mappings[0]!.from);
+  const ownsRow =
+    (physicalId: number) =>
     (key: Buffer): boolean => {
       const position = positionOfRow(key, byName)!;
-      return parts.some((part) => part.under === under && isWithin(position, part));
+      return mappings.some((mapping) => mapping.physicalId === physicalId && isWithin(position, mapping));
     };
   const byPosition = (area: number): Source[] =>
-    parts.map(({ from, to, under }) => {
-      const [first, end] = [positionKey(under, area, from), positionKey(under, area, to)];
-      return { ranges: [cut(range, under, first, end)] };
+    mappings.map(({ from, to, physicalId }) => {
+      const [first, end] = [positionKey(physicalId, area, from), positionKey(physicalId, area, to)];
+      return { ranges: [clampRange(range, physicalId, first, end)] };
     });
-  const between = (under: number, area: number, next: number): EngineRange =>
-    cut(range, under, areaKey(under, area), areaKey(under, next));
-  const inOtherOrder = (area: number, next: number): Source => ({
-    ranges: ids.map((under) => between(under, area, next)),
-    keeps: ids.map(isOwn),
+  const between = (physicalId: number, area: number, next: number): EngineRange =>
+    clampRange(range, physicalId, areaKey(physicalId, area), areaKey(physicalId, next));
+  const filteredSource = (area: number, next: number): Source => ({
+    ranges: ids.map((physicalId) => between(physicalId, area, next)),
+    filters: ids.map(ownsRow),
   });
   const all: readonly Source[] = [
     ...byPosition(0),
     ...byPosition(PAGE_AREA),
-    inOtherOrder(EXPIRIES, RECLAIMS),
-    inOtherOrder(RECLAIMS, OWN),
-    { ranges: [between(stateId, OWN, END)] },
+    filteredSource(EXPIRY_AREA, RECLAIM_AREA),
+    filteredSource(RECLAIM_AREA, UNMAPPED_AREA),
+    { ranges: [between(stateId, UNMAPPED_AREA, AREA_END)] },
   ];
   return all.filter(({ ranges }) => ranges.some(({ from, to }) => Buffer.compare(from, to) < 0));
 }
 
 /** The part of the range between these keys, under this id. */
-function cut(range: EngineRange, under: number, first: Buffer, end: Buffer): EngineRange {
-  const isToTheEnd = range.to.readUInt32BE() !== range.from.readUInt32BE();
-  const from = later(withState(range.from, under), first);
-  const to = isToTheEnd ? end : earlier(withState(range.to, under), end);
+function clampRange(range: EngineRange, physicalId: number, first: Buffer, end: Buffer): EngineRange {
+  const extendsToEnd = range.to.readUInt32BE() !== range.from.readUInt32BE();
+  const from = maxKey(withStateId(range.from, physicalId), first);
+  const to = extendsToEnd ? end : minKey(withStateId(range.to, physicalId), end);
   return { ...range, from, to };
 }
 
-function later(one: Buffer, other: Buffer): Buffer {
-  return Buffer.compare(one, other) > 0 ? one : other;
+function maxKey(a: Buffer, b: Buffer): Buffer {
+  return Buffer.compare(a, b) > 0 ? a : b;
 }
 
-function earlier(one: Buffer, other: Buffer): Buffer {
-  return Buffer.compare(one, other) < 0 ? one : other;
+function minKey(a: Buffer, b: Buffer): Buffer {
+  return Buffer.compare(a, b) < 0 ? a : b;
 }
 
-/** The first key of an area; for `END` the first key of the next id. */
-function areaKey(under: number, area: number): Buffer {
+/** The first key of an area; for `AREA_END` the first key of the next id. */
+function areaKey(physicalId: number, area: number): Buffer {
   const out = Buffer.alloc(6);
-  out.writeUInt32BE(area === END ? under + 1 : under);
-  out.writeUInt16BE(area % END, 4);
+  out.writeUInt32BE(area === AREA_END ? physicalId + 1 : physicalId);
+  out.writeUInt16BE(area % AREA_END, 4);
   return out;
 }
 
-function withState(key: Buffer, stateId: number): Buffer {
+function withStateId(key: Buffer, stateId: number): Buffer {
   const out = Buffer.from(key);
   out.writeUInt32BE(stateId);
   return out;
 }
 
 /** For each part: its interval (position.ts) | u32 under. */
-function encodeParts(parts: readonly StatePart[]): Buffer {
+function encodeMappings(mappings: readonly RangeMapping[]): Buffer {
   const out = new ByteWriter();
-  for (const part of parts) {
-    encodeInterval(out, part);
-    out.u32(part.under);
+  for (const mapping of mappings) {
+    encodeInterval(out, mapping);
+    out.u32(mapping.physicalId);
   }
   return out.finish();
 }
 
-function decodeParts(bytes: Buffer): readonly StatePart[] {
+function decodeMappings(bytes: Buffer): readonly RangeMapping[] {
   const input = new ByteReader(bytes);
-  const parts: StatePart[] = [];
-  while (input.remaining > 0) parts.push({ ...decodeInterval(input), under: input.u32() });
-  return parts;
+  const mappings: RangeMapping[] = [];
+  while (input.remaining > 0) mappings.push({ ...decodeInterval(input), physicalId: input.u32() });
+  return mappings;
 }

@@ -6,8 +6,8 @@
  */
 export const HASH_SLOTS = 16384;
 
-const OPEN = 0x7b;
-const CLOSE = 0x7d;
+const OPEN_BRACE = 0x7b;
+const CLOSE_BRACE = 0x7d;
 
 /** CRC16 (XMODEM) of each byte value. */
 const CRC16 = Uint16Array.from({ length: 256 }, (_, byte) => {
@@ -20,9 +20,9 @@ const CRC16 = Uint16Array.from({ length: 256 }, (_, byte) => {
 export function hash14(key: Buffer): number {
   let from = 0;
   let to = key.length;
-  const open = key.indexOf(OPEN);
+  const open = key.indexOf(OPEN_BRACE);
   if (open >= 0) {
-    const close = key.indexOf(CLOSE, open + 1);
+    const close = key.indexOf(CLOSE_BRACE, open + 1);
     // An empty tag is no tag, and no later one counts.
     if (close > open + 1) {
       from = open + 1;

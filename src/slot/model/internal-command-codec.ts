@@ -27,11 +27,11 @@
 import type { MetadataTxn } from '../../cluster/metadata-slot.js';
 import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
 import {
-  keysOfStep,
-  type LockStep,
-  type SeenKeys,
-  type SlotEffects,
-  type Step,
+  type InternalCommand,
+  keysOfInternalCommand,
+  type LockCommand,
+  type ParticipantWriteSet,
+  type ReadSet,
 } from './internal-commands.js';
 import { decodeArgv, encodeArgv } from './list-codec.js';
 import * as own from './range-records.js';
@@ -39,168 +39,194 @@ import type { Argv } from './state-machine.js';
 import type { ScanPosition } from './txn.js';
 
 /** The first byte of a step's command name. */
-const STEP = 0;
+const INTERNAL_PREFIX = 0;
 
-export function isWrittenStep(argv: Argv): boolean {
-  return argv[0]?.[0] === STEP;
+export function isInternalCommand(argv: Argv): boolean {
+  return argv[0]?.[0] === INTERNAL_PREFIX;
 }
 
-export function writtenStep(step: Step): Argv {
-  switch (step.kind) {
+export function encodeInternalCommand(command: InternalCommand): Argv {
+  switch (command.kind) {
     case 'lock':
-      return [named('lock'), latin1(step.unit), latin1(termsOf(step)), ...keysOfStep(step)];
+      return [
+        encodeName('lock'),
+        latin1(command.txnId),
+        latin1(encodeLockOptions(command)),
+        ...keysOfInternalCommand(command),
+      ];
     case 'readRows':
-      return [named('rows'), latin1(step.unit ?? ''), ...step.rows];
+      return [encodeName('rows'), latin1(command.txnId ?? ''), ...command.rows];
     case 'confirm':
-      return [named('rows'), latin1(step.unit ?? '')];
+      return [encodeName('rows'), latin1(command.txnId ?? '')];
     case 'readKeys':
-      return [named('see'), ...step.keys];
+      return [encodeName('see'), ...command.keys];
     case 'compareKeys':
       return [
-        named('seen'),
-        listed(step.rows),
-        ...step.seen.flatMap(({ mark, keys }) => [latin1(mark), listed(keys)]),
+        encodeName('seen'),
+        encodeList(command.rows),
+        ...command.readSets.flatMap(({ readVersion, keys }) => [latin1(readVersion), encodeList(keys)]),
       ];
     case 'listKeys': {
-      const from = typeof step.from === 'number' ? String(step.from) : `=${step.from}`;
-      const words = [step.unit ?? '', from, String(step.count), String(step.holdWritesMs)];
-      return [named('names'), ...words.map(latin1)];
+      const from = typeof command.from === 'number' ? String(command.from) : `=${command.from}`;
+      const args = [command.txnId ?? '', from, String(command.count), String(command.holdWritesMs)];
+      return [encodeName('names'), ...args.map(latin1)];
     }
     case 'compareSlot':
-      return [named('quiet'), latin1(step.unit ?? ''), latin1(step.mark)];
+      return [encodeName('quiet'), latin1(command.txnId ?? ''), latin1(command.readVersion)];
     case 'commit':
-      return [named('commit'), latin1(step.unit), step.effects, ...writtenEffects(step.others)];
+      return [
+        encodeName('commit'),
+        latin1(command.txnId),
+        command.writeSet,
+        ...encodeParticipantWriteSets(command.participants),
+      ];
     case 'finish':
-      return [named('finish'), latin1(step.unit), step.effects];
+      return [encodeName('finish'), latin1(command.txnId), command.writeSet];
     case 'forget':
-      return [named('forget'), latin1(step.unit)];
+      return [encodeName('forget'), latin1(command.txnId)];
     case 'isOpen':
-      return [named('fate'), latin1(step.unit)];
+      return [encodeName('fate'), latin1(command.txnId)];
     case 'copyPages':
-      return [named('home'), ...step.keys];
+      return [encodeName('home'), ...command.keys];
     case 'initialRange':
-      return [named('range'), own.encodeInterval(step.interval)];
+      return [encodeName('range'), own.encodeInterval(command.interval)];
     case 'split':
-      return [named('split'), own.encodeInterval(step.interval), own.encodeNewSlot(step.newSlot)];
+      return [encodeName('split'), own.encodeInterval(command.interval), own.encodeNewSlot(command.newSlot)];
     case 'expectMerge':
-      return [named('expect'), ...(step.groupId === undefined ? [] : [own.encodeNumber(step.groupId)])];
+      return [
+        encodeName('expect'),
+        ...(command.groupId === undefined ? [] : [own.encodeNumber(command.groupId)]),
+      ];
     case 'leave':
-      return [named('leave'), own.encodeMergeTarget(step.target)];
+      return [encodeName('leave'), own.encodeMergeTarget(command.target)];
     case 'transact':
-      return [named('transact'), Buffer.from(JSON.stringify(step.txn))];
+      return [encodeName('transact'), Buffer.from(JSON.stringify(command.txn))];
     case 'digest':
-      return [named('digest'), step.from.row, ...[step.from.page, step.bytes].map(own.encodeNumber)];
+      return [
+        encodeName('digest'),
+        command.from.row,
+        ...[command.from.page, command.bytes].map(own.encodeNumber),
+      ];
     case 'merge': {
-      const numbers = [step.groupId, step.livesBefore].map(own.encodeNumber);
-      return [named('merge'), own.encodeInterval(step.interval), ...numbers];
+      const numbers = [command.groupId, command.generationOffset].map(own.encodeNumber);
+      return [encodeName('merge'), own.encodeInterval(command.interval), ...numbers];
     }
   }
 }
 
 /** Throws FormatError if `argv` is not a valid step. */
-export function readStep(argv: Argv): Step {
-  const input = new Words(argv);
+export function decodeInternalCommand(argv: Argv): InternalCommand {
+  const input = new ArgReader(argv);
   const name = input.next().toString('latin1', 1);
-  const step = READERS.get(name)?.(input);
-  if (step === undefined) throw new FormatError(`step ${JSON.stringify(name)}`);
+  const command = DECODERS.get(name)?.(input);
+  if (command === undefined) throw new FormatError(`step ${JSON.stringify(name)}`);
   input.end();
-  return step;
+  return command;
 }
 
-const READERS: ReadonlyMap<string, (input: Words) => Step> = new Map(
+const DECODERS: ReadonlyMap<string, (input: ArgReader) => InternalCommand> = new Map(
   Object.entries({
-    lock: readLock,
-    rows: (input): Step => {
-      const [unit, rows] = [input.unit(), input.rest()];
-      return rows.length === 0 ? { kind: 'confirm', unit } : { kind: 'readRows', unit, rows };
+    lock: decodeLockCommand,
+    rows: (input): InternalCommand => {
+      const [txnId, rows] = [input.optionalTxnId(), input.remaining()];
+      return rows.length === 0 ? { kind: 'confirm', txnId } : { kind: 'readRows', txnId, rows };
     },
-    see: (input): Step => ({ kind: 'readKeys', keys: input.rest() }),
-    seen: (input): Step => {
+    see: (input): InternalCommand => ({ kind: 'readKeys', keys: input.remaining() }),
+    seen: (input): InternalCommand => {
       const rows = input.list();
-      const seen: SeenKeys[] = [];
-      while (input.hasMore) seen.push({ mark: input.text(), keys: input.list() });
-      return { kind: 'compareKeys', seen, rows };
+      const readSets: ReadSet[] = [];
+      while (input.hasMore) readSets.push({ readVersion: input.text(), keys: input.list() });
+      return { kind: 'compareKeys', readSets, rows };
     },
-    names: (input): Step => {
-      const [unit, from, count, holdWritesMs] = [input.unit(), input.text(), input.number(), input.number()];
-      return { kind: 'listKeys', unit, from: positionOf(from), count, holdWritesMs };
+    names: (input): InternalCommand => {
+      const [txnId, from, count, holdWritesMs] = [
+        input.optionalTxnId(),
+        input.text(),
+        input.number(),
+        input.number(),
+      ];
+      return { kind: 'listKeys', txnId, from: parseScanPosition(from), count, holdWritesMs };
     },
-    quiet: (input): Step => ({ kind: 'compareSlot', unit: input.unit(), mark: input.text() }),
-    commit: (input): Step => {
-      const [unit, effects] = [input.text(), input.next()];
-      return { kind: 'commit', unit, effects, others: readEffects(input.rest()) };
+    quiet: (input): InternalCommand => ({
+      kind: 'compareSlot',
+      txnId: input.optionalTxnId(),
+      readVersion: input.text(),
+    }),
+    commit: (input): InternalCommand => {
+      const [txnId, writeSet] = [input.text(), input.next()];
+      return { kind: 'commit', txnId, writeSet, participants: decodeParticipantWriteSets(input.remaining()) };
     },
-    finish: (input): Step => ({ kind: 'finish', unit: input.text(), effects: input.next() }),
-    forget: (input): Step => ({ kind: 'forget', unit: input.text() }),
-    fate: (input): Step => ({ kind: 'isOpen', unit: input.text() }),
-    home: (input): Step => ({ kind: 'copyPages', keys: input.rest() }),
-    range: (input): Step => ({ kind: 'initialRange', interval: own.decodeInterval(input.next()) }),
-    split: (input): Step => {
+    finish: (input): InternalCommand => ({ kind: 'finish', txnId: input.text(), writeSet: input.next() }),
+    forget: (input): InternalCommand => ({ kind: 'forget', txnId: input.text() }),
+    fate: (input): InternalCommand => ({ kind: 'isOpen', txnId: input.text() }),
+    home: (input): InternalCommand => ({ kind: 'copyPages', keys: input.remaining() }),
+    range: (input): InternalCommand => ({ kind: 'initialRange', interval: own.decodeInterval(input.next()) }),
+    split: (input): InternalCommand => {
       const [interval, newSlot] = [own.decodeInterval(input.next()), own.decodeNewSlot(input.next())];
       return { kind: 'split', interval, newSlot };
     },
-    expect: (input): Step => {
+    expect: (input): InternalCommand => {
       return { kind: 'expectMerge', groupId: input.hasMore ? own.decodeNumber(input.next()) : undefined };
     },
-    leave: (input): Step => ({ kind: 'leave', target: own.decodeMergeTarget(input.next()) }),
-    merge: (input): Step => {
+    leave: (input): InternalCommand => ({ kind: 'leave', target: own.decodeMergeTarget(input.next()) }),
+    merge: (input): InternalCommand => {
       const interval = own.decodeInterval(input.next());
-      const [groupId, livesBefore] = [own.decodeNumber(input.next()), own.decodeNumber(input.next())];
-      return { kind: 'merge', interval, groupId, livesBefore };
+      const [groupId, generationOffset] = [own.decodeNumber(input.next()), own.decodeNumber(input.next())];
+      return { kind: 'merge', interval, groupId, generationOffset };
     },
-    transact: (input): Step => ({ kind: 'transact', txn: readJson(input.next()) }),
-    digest: (input): Step => {
+    transact: (input): InternalCommand => ({ kind: 'transact', txn: decodeMetadataTxn(input.next()) }),
+    digest: (input): InternalCommand => {
       const from = { row: input.next(), page: own.decodeNumber(input.next()) };
       return { kind: 'digest', from, bytes: own.decodeNumber(input.next()) };
     },
-  } satisfies Record<string, (input: Words) => Step>),
+  } satisfies Record<string, (input: ArgReader) => InternalCommand>),
 );
 
-const TERMS = /^([01])(?::(\d+))?$/;
+const LOCK_OPTIONS = /^([01])(?::(\d+))?$/;
 
-function termsOf({ shared, waits }: LockStep): string {
+function encodeLockOptions({ shared, waits }: LockCommand): string {
   return `${waits ? 1 : 0}${shared.length > 0 ? `:${shared.length}` : ''}`;
 }
 
-function readLock(input: Words): Step {
-  const unit = input.text();
-  const terms = TERMS.exec(input.text());
-  const keys = input.rest();
-  const shared = Number(terms?.[2] ?? 0);
-  if (terms === null || shared > keys.length) throw new FormatError('terms of a lock');
+function decodeLockCommand(input: ArgReader): InternalCommand {
+  const txnId = input.text();
+  const options = LOCK_OPTIONS.exec(input.text());
+  const keys = input.remaining();
+  const shared = Number(options?.[2] ?? 0);
+  if (options === null || shared > keys.length) throw new FormatError('terms of a lock');
   const exclusive = keys.length - shared;
   return {
-    ...{ kind: 'lock', unit, waits: terms[1] === '1' },
+    ...{ kind: 'lock', txnId, waits: options[1] === '1' },
     ...{ exclusive: keys.slice(0, exclusive), shared: keys.slice(exclusive) },
   };
 }
 
-export function writtenEffects(others: readonly SlotEffects[]): Argv {
-  return others.flatMap(({ groupId, effects }) => [latin1(String(groupId)), effects]);
+export function encodeParticipantWriteSets(participants: readonly ParticipantWriteSet[]): Argv {
+  return participants.flatMap(({ groupId, writeSet }) => [latin1(String(groupId)), writeSet]);
 }
 
-export function readEffects(words: Argv): readonly SlotEffects[] {
-  if (words.length % 2 === 1) throw new FormatError('effects of a unit');
-  const others: SlotEffects[] = [];
-  for (let at = 0; at < words.length; at += 2)
-    others.push({ groupId: numberOf(words[at]!), effects: words[at + 1]! });
-  return others;
+export function decodeParticipantWriteSets(args: Argv): readonly ParticipantWriteSet[] {
+  if (args.length % 2 === 1) throw new FormatError('effects of a unit');
+  const participants: ParticipantWriteSet[] = [];
+  for (let at = 0; at < args.length; at += 2)
+    participants.push({ groupId: parseNumber(args[at]!), writeSet: args[at + 1]! });
+  return participants;
 }
 
-function readJson(word: Buffer): MetadataTxn {
+function decodeMetadataTxn(arg: Buffer): MetadataTxn {
   try {
-    return JSON.parse(word.toString()) as MetadataTxn;
-  } catch (thrown) {
-    throw new FormatError(`a transaction on metadata: ${(thrown as Error).message}`);
+    return JSON.parse(arg.toString()) as MetadataTxn;
+  } catch (error) {
+    throw new FormatError(`a transaction on metadata: ${(error as Error).message}`);
   }
 }
 
-function positionOf(text: string): ScanPosition {
+function parseScanPosition(text: string): ScanPosition {
   return text.startsWith('=') ? text.slice(1) : Number(text);
 }
 
-function named(name: string): Buffer {
-  const bytes = Buffer.alloc(name.length + 1, STEP);
+function encodeName(name: string): Buffer {
+  const bytes = Buffer.alloc(name.length + 1, INTERNAL_PREFIX);
   bytes.write(name, 1, 'latin1');
   return bytes;
 }
@@ -209,20 +235,20 @@ function latin1(text: string): Buffer {
   return Buffer.from(text, 'latin1');
 }
 
-function numberOf(word: Buffer): number {
-  const text = word.toString('latin1');
+function parseNumber(arg: Buffer): number {
+  const text = arg.toString('latin1');
   if (!/^\d{1,16}$/.test(text)) throw new FormatError(`number ${JSON.stringify(text)} of a step`);
   return Number(text);
 }
 
-function listed(words: Argv): Buffer {
+function encodeList(args: Argv): Buffer {
   const out = new ByteWriter();
-  encodeArgv(out, words);
+  encodeArgv(out, args);
   return out.finish();
 }
 
 /** Reads a step's arguments in order. Throws FormatError if one is missing or left over. */
-class Words {
+class ArgReader {
   private at = 0;
 
   constructor(private readonly argv: Argv) {}
@@ -232,35 +258,35 @@ class Words {
   }
 
   next(): Buffer {
-    const word = this.argv[this.at++];
-    if (word === undefined) throw new FormatError('a step without all that belongs to it');
-    return word;
+    const arg = this.argv[this.at++];
+    if (arg === undefined) throw new FormatError('a step without all that belongs to it');
+    return arg;
   }
 
   text(): string {
     return this.next().toString('latin1');
   }
 
-  unit(): string | undefined {
+  optionalTxnId(): string | undefined {
     const text = this.text();
     return text === '' ? undefined : text;
   }
 
   number(): number {
-    return numberOf(this.next());
+    return parseNumber(this.next());
   }
 
   list(): Argv {
     const input = new ByteReader(this.next());
-    const words = decodeArgv(input);
+    const args = decodeArgv(input);
     input.end();
-    return words;
+    return args;
   }
 
-  rest(): Argv {
-    const rest = this.argv.slice(this.at);
+  remaining(): Argv {
+    const remaining = this.argv.slice(this.at);
     this.at = this.argv.length;
-    return rest;
+    return remaining;
   }
 
   end(): void {

@@ -5,7 +5,7 @@
  * checkpoints and snapshots like records, and outlive FLUSHALL.
  */
 import type { Engine, EngineWrite } from '../../storage/engine/engine.js';
-import { allRows } from '../../storage/engine/rows.js';
+import { readAllRows } from '../../storage/engine/rows.js';
 import { internalKey, internalRange, parseInternalKey } from './key-encoding.js';
 
 /** New values by name; undefined: the row was removed. */
@@ -33,24 +33,24 @@ export class InternalRecords {
   }
 
   /** Yields names in insertion order, which may differ between replicas: sort them if a result depends on the order. */
-  *namesFrom(prefix: string): Iterable<string> {
+  *namesWithPrefix(prefix: string): Iterable<string> {
     for (const name of this.rows.keys()) if (name.startsWith(prefix)) yield name;
   }
 
-  bytesFrom(prefix: string): number {
+  bytesWithPrefix(prefix: string): number {
     let bytes = this.bytesByPrefix.get(prefix);
     if (bytes !== undefined) return bytes;
     bytes = 0;
-    for (const name of this.namesFrom(prefix)) bytes += this.rows.get(name)!.length;
+    for (const name of this.namesWithPrefix(prefix)) bytes += this.rows.get(name)!.length;
     this.bytesByPrefix.set(prefix, bytes);
     return bytes;
   }
 
   publish(changes: InternalChanges): void {
     for (const [name, value] of changes) {
-      const moreBytes = (value?.length ?? 0) - (this.rows.get(name)?.length ?? 0);
+      const deltaBytes = (value?.length ?? 0) - (this.rows.get(name)?.length ?? 0);
       for (const [prefix, bytes] of this.bytesByPrefix)
-        if (name.startsWith(prefix)) this.bytesByPrefix.set(prefix, bytes + moreBytes);
+        if (name.startsWith(prefix)) this.bytesByPrefix.set(prefix, bytes + deltaBytes);
       if (value === undefined) this.rows.delete(name);
       else this.rows.set(name, value);
       this.dirty.set(name, value);
@@ -59,7 +59,7 @@ export class InternalRecords {
   }
 
   /** Marks all rows dirty: the state has a new id, under which the engine holds nothing yet. */
-  moved(): void {
+  markAllDirty(): void {
     this.dirty = new Map();
     this.dirtyBytes = 0;
     this.publish(new Map(this.rows));
@@ -74,7 +74,7 @@ export class InternalRecords {
 }
 
 export async function loadInternalRecords(engine: Engine, stateId: number): Promise<InternalRecords> {
-  const rows = await allRows(engine, internalRange(stateId));
+  const rows = await readAllRows(engine, internalRange(stateId));
   return new InternalRecords(new Map(rows.map(([key, value]) => [parseInternalKey(key), value])));
 }
 

@@ -12,7 +12,7 @@
  * Pages and reclaim rows are in page-keys.ts.
  * A key's bytes are escaped (00 -> 00 ff) and end with 00 01, so that no key is a prefix of another and order holds.
  */
-import { ofHalves, packed, unpacked } from '../../util/bytes.js';
+import { fromLatin1, joinUint64, toLatin1 } from '../../util/bytes.js';
 import { hash14 } from './hash-slot.js';
 import { ALL_NAMES, isByName, type Position } from './position.js';
 
@@ -29,23 +29,23 @@ export interface KeyHashes {
 /** In a table by range both hashes are 0, so that keys sort by name. */
 const NO_HASHES: KeyHashes = { hash14: 0, hash32: 0 };
 
-export function placeOf(key: Buffer, isByRange = false): KeyHashes {
+export function keyHashesOf(key: Buffer, isByRange = false): KeyHashes {
   return isByRange ? NO_HASHES : { hash14: hash14(key), hash32: hash32(key) };
 }
 
 /** A key as a string for use in maps: one character for each byte, so that equal names mean equal bytes. */
-export function nameOf(key: Buffer): string {
-  return packed(key);
+export function toKeyName(key: Buffer): string {
+  return toLatin1(key);
 }
 
-/** The inverse of `nameOf`. */
-export function keyOf(name: string): Buffer {
-  return unpacked(name);
+/** The inverse of `toKeyName`. */
+export function fromKeyName(name: string): Buffer {
+  return fromLatin1(name);
 }
 
 /** A key's two hashes as one number below 2^46, by which SCAN orders keys. */
-export function positionOf(place: KeyHashes): number {
-  return place.hash14 * 4294967296 + place.hash32;
+export function hashPosition(hashes: KeyHashes): number {
+  return hashes.hash14 * 4294967296 + hashes.hash32;
 }
 
 /** FNV-1a with a finishing mix; part of the disk format, so never changed. */
@@ -58,7 +58,7 @@ export function hash32(key: Buffer): number {
 }
 
 /** Encodes a score as eight bytes that sort as the scores do. Not for NaN; minus zero is stored as zero, which it equals. */
-export function sortKeyOf(score: number): Buffer {
+export function encodeSortableScore(score: number): Buffer {
   const out = Buffer.allocUnsafe(8);
   out.writeDoubleBE(score === 0 ? 0 : score);
   // Positive numbers sort as their bits do, once the sign bit puts them above the negative ones, whose bits sort backwards.
@@ -68,41 +68,41 @@ export function sortKeyOf(score: number): Buffer {
 }
 
 /** Decodes the score in the first eight bytes. */
-export function scoreOfSortKey(bytes: Buffer): number {
+export function decodeSortableScore(bytes: Buffer): number {
   const isPositive = bytes[0]! >= 0x80;
-  for (let at = 0; at < 8; at++) SCORE[at] = isPositive ? bytes[at]! : ~bytes[at]!;
-  if (isPositive) SCORE[0]! ^= 0x80;
-  return SCORE.readDoubleBE(0);
+  for (let at = 0; at < 8; at++) SCORE_SCRATCH[at] = isPositive ? bytes[at]! : ~bytes[at]!;
+  if (isPositive) SCORE_SCRATCH[0]! ^= 0x80;
+  return SCORE_SCRATCH.readDoubleBE(0);
 }
 
 /** A shared scratch buffer: allocating one for each member would double the time to read a large sorted set. */
-const SCORE = Buffer.alloc(8);
+const SCORE_SCRATCH = Buffer.alloc(8);
 
-export function recordKey(stateId: number, place: KeyHashes, key: Buffer): Buffer {
+export function recordKey(stateId: number, hashes: KeyHashes, key: Buffer): Buffer {
   const out = Buffer.allocUnsafe(12 + key.length + countZeros(key));
   out.writeUInt32BE(stateId, 0);
-  out.writeUInt16BE(place.hash14, 4);
-  out.writeUInt32BE(place.hash32, 6);
+  out.writeUInt16BE(hashes.hash14, 4);
+  out.writeUInt32BE(hashes.hash32, 6);
   escapeInto(out, 10, key);
   return out;
 }
 
 /** A record's engine key without the state id. */
 export function rowName(key: Buffer, isByRange: boolean): Buffer {
-  return keyWithoutState(recordKey(0, placeOf(key, isByRange), key));
+  return keyWithoutState(recordKey(0, keyHashesOf(key, isByRange), key));
 }
 
 /** Reads the client's key and its hashes out of a record's engine key. */
-export function parseRecordKey(bytes: Buffer): { readonly key: Buffer; readonly place: KeyHashes } {
-  const place = { hash14: bytes.readUInt16BE(4), hash32: bytes.readUInt32BE(6) };
-  return { key: unescapeKey(bytes, 10), place };
+export function parseRecordKey(bytes: Buffer): { readonly key: Buffer; readonly hashes: KeyHashes } {
+  const hashes = { hash14: bytes.readUInt16BE(4), hash32: bytes.readUInt32BE(6) };
+  return { key: unescapeKey(bytes, 10), hashes };
 }
 
 /** The engine key at which a state's records or pages (`area`) from `position` on begin. */
 export function positionKey(stateId: number, area: number, position: Position): Buffer {
   if (!isByName(position)) return areaKey(stateId, area + position);
   if (position === ALL_NAMES.to) return areaKey(stateId, area + 1);
-  const out = recordKey(stateId, NO_HASHES, unpacked(position));
+  const out = recordKey(stateId, NO_HASHES, fromLatin1(position));
   out.writeUInt16BE(area, 4);
   return out;
 }
@@ -133,7 +133,7 @@ export function expiryKey(stateId: number, expireAtMs: number, key: Buffer): Buf
 }
 
 export function parseExpiryKey(bytes: Buffer): { readonly key: Buffer; readonly expireAtMs: number } {
-  const expireAtMs = ofHalves(bytes.readUInt32BE(6), bytes.readUInt32BE(10));
+  const expireAtMs = joinUint64(bytes.readUInt32BE(6), bytes.readUInt32BE(10));
   return { key: unescapeKey(bytes, 14), expireAtMs };
 }
 
@@ -142,11 +142,11 @@ export function expiryRange(stateId: number): { readonly from: Buffer; readonly 
 }
 
 export function internalKey(stateId: number, name: string): Buffer {
-  return Buffer.concat([areaKey(stateId, INTERNAL_AREA), unpacked(name)]);
+  return Buffer.concat([areaKey(stateId, INTERNAL_AREA), fromLatin1(name)]);
 }
 
 export function parseInternalKey(bytes: Buffer): string {
-  return packed(bytes.subarray(6));
+  return toLatin1(bytes.subarray(6));
 }
 
 export function internalRange(stateId: number): { readonly from: Buffer; readonly to: Buffer } {
@@ -167,10 +167,10 @@ export function keyWithoutState(bytes: Buffer): Buffer {
   return bytes.subarray(4);
 }
 
-export function keyInState(stateId: number, rest: Buffer): Buffer {
-  const out = Buffer.allocUnsafe(4 + rest.length);
+export function keyInState(stateId: number, suffix: Buffer): Buffer {
+  const out = Buffer.allocUnsafe(4 + suffix.length);
   out.writeUInt32BE(stateId);
-  rest.copy(out, 4);
+  suffix.copy(out, 4);
   return out;
 }
 

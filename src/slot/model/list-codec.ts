@@ -12,10 +12,10 @@ export function decodeArgv(input: ByteReader): Buffer[] {
 }
 
 /** A long list grows as its items are read, so that a huge count from a damaged or hostile source allocates nothing. */
-export function decodeList<T>(input: ByteReader, item: (input: ByteReader) => T): T[] {
+export function decodeList<T>(input: ByteReader, decodeItem: (input: ByteReader) => T): T[] {
   const count = input.varint();
   const items = new Array<T>(Math.min(count, SHORT_LIST_LENGTH));
-  for (let at = 0; at < count; at++) items[at] = item(input);
+  for (let at = 0; at < count; at++) items[at] = decodeItem(input);
   return items;
 }
 

@@ -4,10 +4,10 @@ import { invariant } from '../../util/assert.js';
 export type LockMode = 'shared' | 'exclusive';
 
 /** Keys by name. */
-export type Lock = ReadonlyMap<string, LockMode>;
+export type KeyLockSet = ReadonlyMap<string, LockMode>;
 
 export class LockTable<Owner> {
-  private readonly locks = new Map<Owner, Lock>();
+  private readonly locks = new Map<Owner, KeyLockSet>();
   /** Nearly all keys have one owner: those with several have a Holders in its place. */
   private readonly owners = new Map<string, Owner | Holders<Owner>>();
 
@@ -15,12 +15,12 @@ export class LockTable<Owner> {
     return this.locks.size === 0;
   }
 
-  of(owner: Owner): Lock | undefined {
+  get(owner: Owner): KeyLockSet | undefined {
     return this.locks.get(owner);
   }
 
   /** Replaces the owner's locks; undefined removes them. */
-  set(owner: Owner, lock: Lock | undefined): void {
+  set(owner: Owner, lock: KeyLockSet | undefined): void {
     for (const name of this.locks.get(owner)?.keys() ?? []) this.remove(name, owner);
     this.locks.delete(owner);
     if (lock === undefined) return;
@@ -34,12 +34,13 @@ export class LockTable<Owner> {
   }
 
   /** Whether another owner's lock on the key conflicts with `mode`. Owners for which `isExempt` is true don't count. */
-  isInTheWay(name: string, mode: LockMode, isExempt: (owner: Owner) => boolean = () => false): boolean {
-    const known = this.owners.get(name);
-    if (known === undefined) return false;
-    if (!(known instanceof Holders))
-      return (mode === 'exclusive' || this.isExclusive(known, name)) && !isExempt(known);
-    for (const owner of mode === 'exclusive' ? known.all : known.exclusive) if (!isExempt(owner)) return true;
+  hasConflict(name: string, mode: LockMode, isExempt: (owner: Owner) => boolean = () => false): boolean {
+    const current = this.owners.get(name);
+    if (current === undefined) return false;
+    if (!(current instanceof Holders))
+      return (mode === 'exclusive' || this.isExclusive(current, name)) && !isExempt(current);
+    for (const owner of mode === 'exclusive' ? current.all : current.exclusive)
+      if (!isExempt(owner)) return true;
     return false;
   }
 
@@ -48,18 +49,21 @@ export class LockTable<Owner> {
   }
 
   private add(name: string, owner: Owner): void {
-    const known = this.owners.get(name);
-    if (known === undefined) return void this.owners.set(name, owner);
+    const current = this.owners.get(name);
+    if (current === undefined) return void this.owners.set(name, owner);
     const holders =
-      known instanceof Holders ? known : new Holders<Owner>().add(known, this.isExclusive(known, name));
+      current instanceof Holders
+        ? current
+        : new Holders<Owner>().add(current, this.isExclusive(current, name));
     this.owners.set(name, holders.add(owner, this.isExclusive(owner, name)));
   }
 
   private remove(name: string, owner: Owner): void {
-    const known = this.owners.get(name);
-    if (known instanceof Holders) known.delete(owner);
-    else if (known !== owner) invariant(false, 'a key is released that has another owner, or none', { name });
-    if (!(known instanceof Holders) || known.all.size === 0) this.owners.delete(name);
+    const current = this.owners.get(name);
+    if (current instanceof Holders) current.delete(owner);
+    else if (current !== owner)
+      invariant(false, 'a key is released that has another owner, or none', { name });
+    if (!(current instanceof Holders) || current.all.size === 0) this.owners.delete(name);
   }
 }
 

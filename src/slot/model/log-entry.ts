@@ -10,27 +10,27 @@
  */
 import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
 import { decodeArgv, decodeList, encodeArgv } from './list-codec.js';
-import type { Group } from './request-body.js';
-import { readCommands, writtenCommands } from './request-body-codec.js';
+import type { RequestBody } from './request-body.js';
+import { bodyFromCommands, bodyToCommands } from './request-body-codec.js';
 
 export const ENTRY_VERSION = 1;
 
 export interface CommandEntry {
-  readonly rules: number;
+  readonly featureLevel: number;
   /** Slot time, whole milliseconds since the epoch. */
   readonly timeMs: number;
   readonly seedHigh: number;
   readonly seedLow: number;
-  readonly groups: readonly Group[];
+  readonly bodies: readonly RequestBody[];
 }
 
 export function encodeEntry(entry: CommandEntry): Buffer {
-  const out = new ByteWriter(ENTRY_HEAD_BYTES_MAX + bytesOfGroups(entry.groups));
-  out.u8(ENTRY_VERSION).varint(entry.rules).u64(entry.timeMs).u32(entry.seedHigh).u32(entry.seedLow);
-  out.varint(entry.groups.length);
-  for (const group of entry.groups) {
-    const commands = writtenCommands(group);
-    out.u8(group.kind === 'atomic' ? 1 : 0).varint(commands.length);
+  const out = new ByteWriter(ENTRY_HEADER_BYTES_MAX + maxEncodedBytesOfAll(entry.bodies));
+  out.u8(ENTRY_VERSION).varint(entry.featureLevel).u64(entry.timeMs).u32(entry.seedHigh).u32(entry.seedLow);
+  out.varint(entry.bodies.length);
+  for (const body of entry.bodies) {
+    const commands = bodyToCommands(body);
+    out.u8(body.kind === 'atomic' ? 1 : 0).varint(commands.length);
     for (const argv of commands) encodeArgv(out, argv);
   }
   return out.finish();
@@ -41,17 +41,17 @@ export function decodeEntry(bytes: Buffer): CommandEntry {
   const input = new ByteReader(bytes);
   const version = input.u8();
   if (version !== ENTRY_VERSION) throw new FormatError(`entry version ${version}, known is ${ENTRY_VERSION}`);
-  const rules = input.varint();
+  const featureLevel = input.varint();
   const timeMs = input.u64();
   const seedHigh = input.u32();
   const seedLow = input.u32();
-  const groups = decodeList(input, decodeGroup);
+  const bodies = decodeList(input, decodeRequestBody);
   input.end();
-  return { rules, timeMs, seedHigh, seedLow, groups };
+  return { featureLevel, timeMs, seedHigh, seedLow, bodies };
 }
 
 /** Reads an entry's stamp without decoding its commands. */
-export function timeOf(bytes: Buffer): number {
+export function decodeEntryTimestamp(bytes: Buffer): number {
   const input = new ByteReader(bytes);
   input.u8();
   input.varint();
@@ -59,12 +59,12 @@ export function timeOf(bytes: Buffer): number {
 }
 
 /** Most bytes that an entry takes besides its groups. */
-export const ENTRY_HEAD_BYTES_MAX = 33;
+export const ENTRY_HEADER_BYTES_MAX = 33;
 
 /** An upper bound for the bytes that a group adds to an entry. */
-export function bytesOfGroup(group: Group): number {
+export function maxEncodedBytes(body: RequestBody): number {
   let bytes = 8;
-  for (const argv of writtenCommands(group)) {
+  for (const argv of bodyToCommands(body)) {
     bytes += 4;
     for (const argument of argv) bytes += argument.length + 5;
   }
@@ -72,20 +72,20 @@ export function bytesOfGroup(group: Group): number {
 }
 
 /** The number of arguments in the group as it is written. It bounds how many expired keys an entry removes (slot/apply/entry-execution.ts). */
-export function argumentsOf(group: Group): number {
+export function argumentCountOf(body: RequestBody): number {
   let count = 0;
-  for (const argv of writtenCommands(group)) count += argv.length;
+  for (const argv of bodyToCommands(body)) count += argv.length;
   return count;
 }
 
-function bytesOfGroups(groups: readonly Group[]): number {
+function maxEncodedBytesOfAll(bodies: readonly RequestBody[]): number {
   let bytes = 0;
-  for (const group of groups) bytes += bytesOfGroup(group);
+  for (const body of bodies) bytes += maxEncodedBytes(body);
   return bytes;
 }
 
-function decodeGroup(input: ByteReader): Group {
+function decodeRequestBody(input: ByteReader): RequestBody {
   const kind = input.u8();
   if (kind > 1) throw new FormatError(`group kind ${kind}`);
-  return readCommands(kind === 1 ? 'atomic' : 'lone', decodeList(input, decodeArgv));
+  return bodyFromCommands(kind === 1 ? 'atomic' : 'lone', decodeList(input, decodeArgv));
 }

@@ -13,16 +13,16 @@
  */
 
 import type { EngineRange } from '../../storage/engine/engine.js';
-import { ofHalves, packed, unpacked } from '../../util/bytes.js';
+import { fromLatin1, joinUint64, toLatin1 } from '../../util/bytes.js';
 import type { PageNumber } from '../tree/tree.js';
 import { parseRecordKey, positionKey } from './key-encoding.js';
 import { isByName, type Position } from './position.js';
-import { type Generation, generationOfNumbers } from './value-body.js';
+import { createGeneration, type Generation } from './value-body.js';
 
 export const PAGE_AREA = 0x4000;
 const RECLAIM_AREA = 0x9000;
 /** Length of a page key's prefix (state id and home) where the home is a hash slot. */
-const HASH_HOME_BYTES = 6;
+const HASH_ORIGIN_BYTES = 6;
 const [GENERATION_BYTES, PAGE_BYTES] = [12, 4];
 
 export function pageKey(stateId: number, generation: Generation, page: PageNumber): Buffer {
@@ -33,16 +33,16 @@ export function pageKey(stateId: number, generation: Generation, page: PageNumbe
 
 export function generationOfPageKey(bytes: Buffer): Generation {
   const at = bytes.length - GENERATION_BYTES - PAGE_BYTES;
-  return parseGeneration(bytes, at, homeOf(bytes.subarray(0, at)));
+  return parseGeneration(bytes, at, parseOriginPosition(bytes.subarray(0, at)));
 }
 
 /** Parses the home from the start of a page's key. */
-function homeOf(bytes: Buffer): Position {
-  if (bytes.length === HASH_HOME_BYTES) return bytes.readUInt16BE(4) - PAGE_AREA;
-  return packed(parseRecordKey(bytes).key);
+function parseOriginPosition(bytes: Buffer): Position {
+  if (bytes.length === HASH_ORIGIN_BYTES) return bytes.readUInt16BE(4) - PAGE_AREA;
+  return toLatin1(parseRecordKey(bytes).key);
 }
 
-export function pageOfKey(bytes: Buffer): PageNumber {
+export function pageNumberOfKey(bytes: Buffer): PageNumber {
   return bytes.readUInt32BE(bytes.length - PAGE_BYTES);
 }
 
@@ -54,38 +54,42 @@ export function generationRange(stateId: number, generation: Generation): Engine
 }
 
 export function reclaimKey(stateId: number, generation: Generation): Buffer {
-  const { home } = generation;
-  const name = isByName(home) ? unpacked(home) : undefined;
+  const { home: originPosition } = generation;
+  const name = isByName(originPosition) ? fromLatin1(originPosition) : undefined;
   const out = Buffer.allocUnsafe(20 + (name?.length ?? 0));
   out.writeUInt32BE(stateId, 0);
   out.writeUInt16BE(RECLAIM_AREA, 4);
   writeGeneration(out, 6, generation);
-  out.writeUInt16BE(isByName(home) ? PAGE_AREA : home, 18);
+  out.writeUInt16BE(isByName(originPosition) ? PAGE_AREA : originPosition, 18);
   name?.copy(out, 20);
   return out;
 }
 
 export function parseReclaimKey(bytes: Buffer): Generation {
-  const home = bytes.readUInt16BE(18);
-  return parseGeneration(bytes, 6, home === PAGE_AREA ? packed(bytes.subarray(20)) : home);
+  const originPosition = bytes.readUInt16BE(18);
+  return parseGeneration(
+    bytes,
+    6,
+    originPosition === PAGE_AREA ? toLatin1(bytes.subarray(20)) : originPosition,
+  );
 }
 
 export function reclaimRange(stateId: number): EngineRange {
-  const bound = (area: number): Buffer => {
+  const areaStart = (area: number): Buffer => {
     const out = Buffer.allocUnsafe(6);
     out.writeUInt32BE(stateId, 0);
     out.writeUInt16BE(area, 4);
     return out;
   };
-  return { from: bound(RECLAIM_AREA), to: bound(RECLAIM_AREA + 1) };
+  return { from: areaStart(RECLAIM_AREA), to: areaStart(RECLAIM_AREA + 1) };
 }
 
-/** The prefix of a generation's page keys, with `moreBytes` of room after it. */
-function generationKey(stateId: number, generation: Generation, moreBytes: number): Buffer {
-  const home = positionKey(stateId, PAGE_AREA, generation.home);
-  const out = Buffer.allocUnsafe(home.length + GENERATION_BYTES + moreBytes);
-  home.copy(out);
-  writeGeneration(out, home.length, generation);
+/** The prefix of a generation's page keys, with `extraBytes` of room after it. */
+function generationKey(stateId: number, generation: Generation, extraBytes: number): Buffer {
+  const prefix = positionKey(stateId, PAGE_AREA, generation.home);
+  const out = Buffer.allocUnsafe(prefix.length + GENERATION_BYTES + extraBytes);
+  prefix.copy(out);
+  writeGeneration(out, prefix.length, generation);
   return out;
 }
 
@@ -95,7 +99,7 @@ function writeGeneration(out: Buffer, at: number, { index, ordinal }: Generation
   out.writeUInt32BE(ordinal, at + 8);
 }
 
-function parseGeneration(bytes: Buffer, at: number, home: Position): Generation {
-  const index = ofHalves(bytes.readUInt32BE(at), bytes.readUInt32BE(at + 4));
-  return generationOfNumbers(index, bytes.readUInt32BE(at + 8), home);
+function parseGeneration(bytes: Buffer, at: number, originPosition: Position): Generation {
+  const index = joinUint64(bytes.readUInt32BE(at), bytes.readUInt32BE(at + 4));
+  return createGeneration(index, bytes.readUInt32BE(at + 8), originPosition);
 }

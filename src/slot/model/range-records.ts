@@ -24,7 +24,7 @@ export const EXPECTED_SOURCE = 'expected';
 /** varint: the group whose keys a logged merge adds to this state, until its rows are taken in. */
 export const MERGE_SOURCE = 'guest';
 /** varint: an offset added to the log index when generations are numbered, so that none repeats a number from a merged slot. */
-export const LIVES = 'lives';
+export const GENERATION_OFFSET = 'lives';
 
 /** The slot that a split makes. It gets the upper part of the interval. */
 export interface NewSlot {
@@ -38,19 +38,19 @@ export interface NewSlot {
 export interface MergeTarget {
   readonly groupId: number;
   /** True once the target has all keys, and none is left here. Until then requests for these keys wait. */
-  readonly hasAll: boolean;
+  readonly isComplete: boolean;
 }
 
-export function encodeMergeTarget({ groupId, hasAll }: MergeTarget): Buffer {
+export function encodeMergeTarget({ groupId, isComplete }: MergeTarget): Buffer {
   return new ByteWriter(8)
-    .u8(hasAll ? 1 : 0)
+    .u8(isComplete ? 1 : 0)
     .varint(groupId)
     .finish();
 }
 
 export function decodeMergeTarget(bytes: Buffer): MergeTarget {
   const input = new ByteReader(bytes);
-  return { hasAll: input.u8() === 1, groupId: input.varint() };
+  return { isComplete: input.u8() === 1, groupId: input.varint() };
 }
 
 export function encodeInterval(interval: Interval): Buffer {

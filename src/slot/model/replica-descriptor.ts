@@ -7,14 +7,14 @@
 
 import { lostCommitsReason } from '../../cluster/lost-commits.js';
 import type { Configuration, Index, MemberId } from '../../raft/message.js';
-import { DamageError } from '../../storage/corruption.js';
-import { ByteReader, ByteWriter, FormatError, ofHalves, small } from '../../util/bytes.js';
+import { CorruptionError } from '../../storage/corruption.js';
+import { ByteReader, ByteWriter, FormatError, joinUint64, toSmi } from '../../util/bytes.js';
 import { decodeList } from './list-codec.js';
 
 /** The base version. Flags are added to it: 1 if the group is async, 2 if its table is by range. */
 const VERSION = 1;
 const [ASYNC, BY_RANGE] = [1, 2];
-const NODE_IDS = 4294967296;
+const NODE_ID_SPACE = 4294967296;
 
 export interface ReplicaDescriptor {
   readonly groupId: number;
@@ -29,39 +29,39 @@ export interface ReplicaDescriptor {
   readonly isByRange?: boolean;
 }
 
-export function memberOf(nodeId: number, incarnation: number): MemberId {
-  return ofHalves(incarnation, nodeId);
+export function toMemberId(nodeId: number, incarnation: number): MemberId {
+  return joinUint64(incarnation, nodeId);
 }
 
-export function nodeOf(member: MemberId): number {
-  return small(member % NODE_IDS);
+export function nodeIdOf(member: MemberId): number {
+  return toSmi(member % NODE_ID_SPACE);
 }
 
 /** The distance from `from` forward to `to` in the ring of node ids. */
 export function ringDistance(from: number, to: number): number {
-  return (to - from + NODE_IDS) % NODE_IDS;
+  return (to - from + NODE_ID_SPACE) % NODE_ID_SPACE;
 }
 
 /** Initial voters have incarnation 0. */
 export function incarnationOf(member: MemberId): number {
-  return Math.floor(member / NODE_IDS);
+  return Math.floor(member / NODE_ID_SPACE);
 }
 
 /** The error for a member whose log lacks an entry that it has acknowledged: its disk has lost synced data (raft/ready.ts). */
-export function forgotten(
+export function lostAckedEntryError(
   acknowledged: Index,
   { lastIndex, term }: { lastIndex: Index; term: number },
-): DamageError {
-  const what = `the leader of term ${term} has seen entry ${acknowledged} acknowledged here`;
-  return new DamageError(`${what}, the log ends at ${lastIndex}`);
+): CorruptionError {
+  const detail = `the leader of term ${term} has seen entry ${acknowledged} acknowledged here`;
+  return new CorruptionError(`${detail}, the log ends at ${lastIndex}`);
 }
 
 /** The error for a replica whose leader lacks entries that the replica knows to be committed. */
-export function lostCommits(
+export function lostCommitsError(
   index: Index,
   { commitIndex, term }: { commitIndex: Index; term: number },
-): DamageError {
-  return new DamageError(lostCommitsReason(index, commitIndex, term));
+): CorruptionError {
+  return new CorruptionError(lostCommitsReason(index, commitIndex, term));
 }
 
 /** The configuration before the group's first entry. */
@@ -85,8 +85,8 @@ export function encodeDescriptor(descriptor: ReplicaDescriptor): Buffer {
 
 export function decodeDescriptor(bytes: Buffer): ReplicaDescriptor {
   const input = new ByteReader(bytes);
-  const more = input.u8() - VERSION;
-  if (more < 0 || more > ASYNC + BY_RANGE) throw new FormatError(`birth version ${VERSION + more}`);
+  const flags = input.u8() - VERSION;
+  if (flags < 0 || flags > ASYNC + BY_RANGE) throw new FormatError(`birth version ${VERSION + flags}`);
   const groupId = input.varint();
   const tableId = input.varint();
   const slot = input.varint();
@@ -99,12 +99,12 @@ export function decodeDescriptor(bytes: Buffer): ReplicaDescriptor {
     slot,
     memberId,
     voters,
-    ...kindOf((more & ASYNC) !== 0, (more & BY_RANGE) !== 0),
+    ...groupFlags((flags & ASYNC) !== 0, (flags & BY_RANGE) !== 0),
   };
 }
 
 /** The properties that a group gets from its table, and that never change. */
-export function kindOf(
+export function groupFlags(
   isAsync: boolean,
   isByRange: boolean,
 ): Pick<ReplicaDescriptor, 'isAsync' | 'isByRange'> {

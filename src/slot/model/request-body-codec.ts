@@ -7,44 +7,44 @@
  * The earlier release 859279b uses the same encoding, so it must not change.
  */
 import { FormatError } from '../../util/bytes.js';
-import { isWrittenStep, readStep, writtenStep } from './internal-command-codec.js';
-import type { CommandGroup, Group } from './request-body.js';
+import { decodeInternalCommand, encodeInternalCommand, isInternalCommand } from './internal-command-codec.js';
+import type { CommandBatch, RequestBody } from './request-body.js';
 import type { Argv } from './state-machine.js';
 import type { ScriptUser } from './txn.js';
 
-const USER = Buffer.from([1]);
-const WORDS_BEFORE = 3;
+const USER_MARKER = Buffer.from([1]);
+const USER_PREFIX_ARGS = 3;
 
-export function writtenCommands(group: Group): readonly Argv[] {
-  if (group.kind === 'step') return [writtenStep(group.step)];
-  const { commands, users } = group;
-  return users === undefined ? commands : commands.map((argv, at) => withUser(argv, users[at]));
+export function bodyToCommands(body: RequestBody): readonly Argv[] {
+  if (body.kind === 'step') return [encodeInternalCommand(body.command)];
+  const { commands, users } = body;
+  return users === undefined ? commands : commands.map((argv, at) => addUserPrefix(argv, users[at]));
 }
 
 /** Decodes a group. `kind` applies to commands; a step always makes a group of kind `step`. Throws FormatError. */
-export function readCommands(kind: CommandGroup['kind'], written: readonly Argv[]): Group {
-  if (written.some(isWrittenStep)) {
-    if (written.length > 1) throw new FormatError('a step among commands');
-    return { kind: 'step', step: readStep(written[0]!) };
+export function bodyFromCommands(kind: CommandBatch['kind'], encoded: readonly Argv[]): RequestBody {
+  if (encoded.some(isInternalCommand)) {
+    if (encoded.length > 1) throw new FormatError('a step among commands');
+    return { kind: 'step', command: decodeInternalCommand(encoded[0]!) };
   }
-  if (!written.some(hasUser)) return { kind, commands: written };
-  return { kind, commands: written.map(withoutUser), users: written.map(userOf) };
+  if (!encoded.some(hasUserPrefix)) return { kind, commands: encoded };
+  return { kind, commands: encoded.map(stripUserPrefix), users: encoded.map(parseUserPrefix) };
 }
 
-export function withUser(argv: Argv, user: ScriptUser | undefined): Argv {
+export function addUserPrefix(argv: Argv, user: ScriptUser | undefined): Argv {
   if (user === undefined) return argv;
-  return [USER, Buffer.from(user.name), Buffer.from(user.rights, 'latin1'), ...argv];
+  return [USER_MARKER, Buffer.from(user.name), Buffer.from(user.permissions, 'latin1'), ...argv];
 }
 
-export function withoutUser(argv: Argv): Argv {
-  return hasUser(argv) ? argv.slice(WORDS_BEFORE) : argv;
+export function stripUserPrefix(argv: Argv): Argv {
+  return hasUserPrefix(argv) ? argv.slice(USER_PREFIX_ARGS) : argv;
 }
 
-export function userOf(argv: Argv): ScriptUser | undefined {
-  if (!hasUser(argv)) return undefined;
-  return { name: argv[1]!.toString(), rights: argv[2]!.toString('latin1') };
+export function parseUserPrefix(argv: Argv): ScriptUser | undefined {
+  if (!hasUserPrefix(argv)) return undefined;
+  return { name: argv[1]!.toString(), permissions: argv[2]!.toString('latin1') };
 }
 
-function hasUser(argv: Argv): boolean {
-  return argv.length > WORDS_BEFORE && argv[0]!.length === 1 && argv[0]![0] === USER[0];
+function hasUserPrefix(argv: Argv): boolean {
+  return argv.length > USER_PREFIX_ARGS && argv[0]!.length === 1 && argv[0]![0] === USER_MARKER[0];
 }

@@ -3,13 +3,13 @@
  * groups of many requests. (Not a Raft group.)
  */
 
-import { keysOfStep, type Step } from './internal-commands.js';
+import { type InternalCommand, keysOfInternalCommand } from './internal-commands.js';
 import type { Argv, StateMachine } from './state-machine.js';
 import type { ScriptUser } from './txn.js';
 
-export type Group = CommandGroup | StepGroup;
+export type RequestBody = CommandBatch | InternalBatch;
 
-export interface CommandGroup {
+export interface CommandBatch {
   /** The commands of an `atomic` group take effect together, those of a `lone` group one by one. */
   readonly kind: 'lone' | 'atomic';
   readonly commands: readonly Argv[];
@@ -18,9 +18,9 @@ export interface CommandGroup {
   readonly watched?: readonly WatchedKeys[];
 }
 
-export interface StepGroup {
+export interface InternalBatch {
   readonly kind: 'step';
-  readonly step: Step;
+  readonly command: InternalCommand;
   readonly watched?: readonly WatchedKeys[];
 }
 
@@ -34,25 +34,38 @@ export interface WatchedKeys {
   readonly keys: readonly Buffer[];
 }
 
-export function stepGroup(step: Step): StepGroup {
-  return { kind: 'step', step };
+export function internalBatch(command: InternalCommand): InternalBatch {
+  return { kind: 'step', command };
 }
 
 /** The keys that the group will touch, as far as they are known before it runs. */
-export function keysOf(group: Group, machine: Pick<StateMachine<unknown>, 'keys'>): readonly Buffer[] {
-  if (group.kind === 'step') return keysOfStep(group.step);
-  const { commands } = group;
-  return commands.length === 1 ? machine.keys(commands[0]!) : commands.flatMap((argv) => machine.keys(argv));
+export function keysOfBody(
+  body: RequestBody,
+  stateMachine: Pick<StateMachine<unknown>, 'keys'>,
+): readonly Buffer[] {
+  if (body.kind === 'step') return keysOfInternalCommand(body.command);
+  const { commands } = body;
+  return commands.length === 1
+    ? stateMachine.keys(commands[0]!)
+    : commands.flatMap((argv) => stateMachine.keys(argv));
 }
 
-/** `keysOf`, and the keys that the group's client has watched. */
-export function keysNamedBy(group: Group, machine: Pick<StateMachine<unknown>, 'keys'>): readonly Buffer[] {
-  const own = keysOf(group, machine);
-  return group.watched === undefined ? own : [...group.watched.flatMap(({ keys }) => keys), ...own];
+/** `keysOfBody`, and the keys that the group's client has watched. */
+export function keysIncludingWatched(
+  body: RequestBody,
+  stateMachine: Pick<StateMachine<unknown>, 'keys'>,
+): readonly Buffer[] {
+  const commandKeys = keysOfBody(body, stateMachine);
+  return body.watched === undefined
+    ? commandKeys
+    : [...body.watched.flatMap(({ keys }) => keys), ...commandKeys];
 }
 
 /** Whether the step, or one of the commands, names no key. Such a command may access the whole slot. */
-export function namesNoKey(group: Group, machine: Pick<StateMachine<unknown>, 'keys'>): boolean {
-  if (group.kind === 'step') return keysOfStep(group.step).length === 0;
-  return group.commands.some((argv) => machine.keys(argv).length === 0);
+export function hasKeylessCommand(
+  body: RequestBody,
+  stateMachine: Pick<StateMachine<unknown>, 'keys'>,
+): boolean {
+  if (body.kind === 'step') return keysOfInternalCommand(body.command).length === 0;
+  return body.commands.some((argv) => stateMachine.keys(argv).length === 0);
 }

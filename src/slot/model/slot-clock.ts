@@ -9,7 +9,7 @@
  * - **A stamp that it applies** may be a moment or an hour old. Slot time is at least that stamp plus the time since it was applied.
  * - **Other members** report their slot time (node/peers/heartbeat-content.ts). A report arrives late, never early, so it may move this
  *   clock forward at once. The leader's report may also move it back, since a leader slews slot time towards the wall clocks, by at most
- *   a tenth of the time that passes (`SLEW`). A report that lies further back than slewing explains is an old message.
+ *   a tenth of the time that passes (`SLEW_RATE`). A report that lies further back than slewing explains is an old message.
  * - **The wall clocks** of the cluster's machines, of which any minority may be wrong (cluster-time.ts). A leader slews slot time towards
  *   the majority's time, and a difference of more than `STEP_THRESHOLD_MS` is stepped (`align`, slot/clock-correction.ts). Slot time also
  *   starts from the majority's time if a replica that was just opened leads before any member has reported slot time, as after a restart
@@ -23,15 +23,15 @@ import type { Env } from '../../runtime/env.js';
 import { type ClusterTime, clampTime, STEP_THRESHOLD_MS } from './cluster-time.js';
 
 /** The share of the time that passes by which slot time may be drawn towards the wall clocks. */
-const SLEW = 0.1;
+const SLEW_RATE = 0.1;
 /** Shortest time between two readings of the wall clock. */
-const SLEW_EVERY_MS = 1;
+const SLEW_INTERVAL_MS = 1;
 
 /**
  * The result of comparing slot time with the cluster's time.
  *
  * - `aligned`: nothing is left to do.
- * - `wentBack`: the running time was set back, but not behind any stamp.
+ * - `onRollback`: the running time was set back, but not behind any stamp.
  * - `ahead`: slot time is ahead, and only a log entry can set it back.
  * - `pending`: slot time is a guess by this node's own clock, and nothing should be stamped with it yet.
  */
@@ -43,9 +43,9 @@ export class SlotClock {
   /** The newest stamp applied. */
   private stampMs = 0;
   /** Slot time was at least this, ... */
-  private leastMs = 0;
+  private lowerBoundMs = 0;
   /** ... when the monotonic clock showed this. */
-  private leastAtMs: number;
+  private lowerBoundAtMs: number;
   /** Slot time was this, fraction included, ... */
   private timeMs = 0;
   /** ... when the monotonic clock showed this. */
@@ -56,7 +56,7 @@ export class SlotClock {
   private isFromFollower = false;
   private isLeading = false;
   /** The newest stamp that this leader has made. */
-  private madeMs = 0;
+  private lastIssuedMs = 0;
   /** True while this leader's time comes from its own wall clock, because the other nodes' clocks are still awaited. */
   private isProvisional = false;
 
@@ -65,7 +65,7 @@ export class SlotClock {
     private readonly clusterTime: (atMs: number) => ClusterTime = () => 'local',
   ) {
     this.atMs = env.monotonicMs();
-    this.leastAtMs = this.atMs;
+    this.lowerBoundAtMs = this.atMs;
   }
 
   get lastStampMs(): number {
@@ -82,16 +82,16 @@ export class SlotClock {
     if (stampMs < this.stampMs) return;
     this.stampMs = stampMs;
     const atMs = this.env.monotonicMs();
-    if (stampMs > this.countedMs(atMs)) this.set(stampMs, atMs);
-    if (stampMs <= this.leastAt(atMs)) return;
-    this.leastMs = stampMs;
-    this.leastAtMs = atMs;
+    if (stampMs > this.extrapolatedMs(atMs)) this.set(stampMs, atMs);
+    if (stampMs <= this.lowerBoundAt(atMs)) return;
+    this.lowerBoundMs = stampMs;
+    this.lowerBoundAtMs = atMs;
   }
 
   /** Called when the newest stamp becomes lower, by an entry that steps back or a snapshot that covers one. */
   stepBack(stampMs: number): void {
-    this.wentBack(stampMs);
-    this.madeMs = stampMs;
+    this.onRollback(stampMs);
+    this.lastIssuedMs = stampMs;
     // The entry may have been logged a while ago.
     const atMs = this.env.monotonicMs();
     const time = this.clusterTime(atMs);
@@ -100,7 +100,7 @@ export class SlotClock {
   }
 
   /** Steps the running time to the cluster's time if it is far off, as far as that is possible without a log entry. */
-  align(mayGoBack: boolean): Alignment {
+  align(mayStepBack: boolean): Alignment {
     const atMs = this.env.monotonicMs();
     const time = this.clusterTime(atMs);
     const { isProvisional } = this;
@@ -108,14 +108,14 @@ export class SlotClock {
     if (isProvisional && time === 'pending') return 'pending';
     this.isProvisional = false;
     if (typeof time === 'string') return 'aligned';
-    if (isProvisional) this.set(Math.max(this.stampMs, this.leastAt(atMs), time.earliestMs), atMs);
-    const countedMs = this.countedMs(atMs);
-    if (countedMs < time.earliestMs - STEP_THRESHOLD_MS) this.set(time.earliestMs, atMs);
-    if (countedMs <= time.latestMs + STEP_THRESHOLD_MS) return isProvisional ? 'wentBack' : 'aligned';
-    const floorMs = this.isLeading ? Math.max(this.stampMs, this.madeMs) : this.stampMs;
-    this.isAhead = !mayGoBack || floorMs > time.latestMs;
+    if (isProvisional) this.set(Math.max(this.stampMs, this.lowerBoundAt(atMs), time.earliestMs), atMs);
+    const extrapolatedMs = this.extrapolatedMs(atMs);
+    if (extrapolatedMs < time.earliestMs - STEP_THRESHOLD_MS) this.set(time.earliestMs, atMs);
+    if (extrapolatedMs <= time.latestMs + STEP_THRESHOLD_MS) return isProvisional ? 'wentBack' : 'aligned';
+    const floorMs = this.isLeading ? Math.max(this.stampMs, this.lastIssuedMs) : this.stampMs;
+    this.isAhead = !mayStepBack || floorMs > time.latestMs;
     if (this.isAhead) return 'ahead';
-    this.wentBack(this.stampMs);
+    this.onRollback(this.stampMs);
     this.set(time.latestMs, atMs);
     return 'wentBack';
   }
@@ -129,41 +129,41 @@ export class SlotClock {
   }
 
   /** Called when a stamped entry is committed: if this member leads, that makes its time the group's. */
-  settled(): void {
+  onCommitted(): void {
     if (!this.isLeading) return;
     this.sharedAtMs = this.env.monotonicMs();
     this.isFromFollower = false;
   }
 
   /** Takes in another member's `sharedMs`, as it was when the message was sent. */
-  reported(timeMs: number, byLeader: boolean): void {
+  onPeerReport(timeMs: number, isFromLeader: boolean): void {
     const { sharedAtMs } = this;
-    if (sharedAtMs !== undefined && !this.isFromFollower && (this.isLeading || !byLeader)) return;
+    if (sharedAtMs !== undefined && !this.isFromFollower && (this.isLeading || !isFromLeader)) return;
     const monotonicMs = this.env.monotonicMs();
-    let backMsMax = Number.POSITIVE_INFINITY;
-    if (sharedAtMs !== undefined) backMsMax = byLeader ? SLEW * (monotonicMs - sharedAtMs) : 0;
-    const leastMs = Math.max(this.stampMs, this.leastAt(monotonicMs));
-    this.set(Math.max(timeMs, leastMs, this.countedMs(monotonicMs) - backMsMax), monotonicMs);
+    let rewindMsMax = Number.POSITIVE_INFINITY;
+    if (sharedAtMs !== undefined) rewindMsMax = isFromLeader ? SLEW_RATE * (monotonicMs - sharedAtMs) : 0;
+    const lowerBoundMs = Math.max(this.stampMs, this.lowerBoundAt(monotonicMs));
+    this.set(Math.max(timeMs, lowerBoundMs, this.extrapolatedMs(monotonicMs) - rewindMsMax), monotonicMs);
     this.sharedAtMs = monotonicMs;
-    this.isFromFollower = !byLeader;
+    this.isFromFollower = !isFromLeader;
     this.isProvisional = false;
   }
 
-  /** Called on election: until `follow`, this clock defines slot time. `keysExpire`: whether any key of the slot has an expiry. */
-  lead(keysExpire = true): void {
+  /** Called on election: until `follow`, this clock defines slot time. `hasExpiringKeys`: whether any key of the slot has an expiry. */
+  becomeLeader(hasExpiringKeys = true): void {
     if (this.isLeading) return;
     const atMs = this.env.monotonicMs();
-    const countedMs = this.countedMs(atMs);
-    const isGuess = this.sharedAtMs === undefined || (this.isFromFollower && !keysExpire);
+    const extrapolatedMs = this.extrapolatedMs(atMs);
+    const isGuess = this.sharedAtMs === undefined || (this.isFromFollower && !hasExpiringKeys);
     const time = this.clusterTime(atMs);
     const wallMs = typeof time === 'string' ? this.env.wallMs() : time.earliestMs;
-    this.set(isGuess ? Math.max(countedMs, wallMs) : countedMs, atMs);
+    this.set(isGuess ? Math.max(extrapolatedMs, wallMs) : extrapolatedMs, atMs);
     this.isProvisional = isGuess && time === 'pending';
     this.isLeading = true;
-    this.madeMs = this.stampMs;
+    this.lastIssuedMs = this.stampMs;
   }
 
-  follow(): void {
+  becomeFollower(): void {
     if (!this.isLeading) return;
     // A time that was never shared with the group was only a guess: go back to the last stamp.
     const atMs = this.env.monotonicMs();
@@ -173,18 +173,18 @@ export class SlotClock {
   }
 
   /** Called when the state was rolled back to one with this newest stamp. The running time is not set back. */
-  wentBack(stampMs: number): void {
+  onRollback(stampMs: number): void {
     this.stampMs = stampMs;
-    this.leastMs = stampMs;
-    this.leastAtMs = this.env.monotonicMs();
+    this.lowerBoundMs = stampMs;
+    this.lowerBoundAtMs = this.env.monotonicMs();
     // The rollback may have undone a step back.
-    if (stampMs > this.countedMs(this.leastAtMs)) this.set(stampMs, this.leastAtMs);
+    if (stampMs > this.extrapolatedMs(this.lowerBoundAtMs)) this.set(stampMs, this.lowerBoundAtMs);
   }
 
   /** The stamp for a new entry of this leader, in whole milliseconds. It decreases only after `stepBack`. */
-  stamp(): number {
-    this.madeMs = Math.max(this.madeMs, this.nowMs());
-    return this.madeMs;
+  nextStamp(): number {
+    this.lastIssuedMs = Math.max(this.lastIssuedMs, this.nowMs());
+    return this.lastIssuedMs;
   }
 
   /** Slot time now, in whole milliseconds. */
@@ -192,17 +192,17 @@ export class SlotClock {
     return this.timeAt(this.env.monotonicMs());
   }
 
-  /** A cheaper `nowMs` that may be slightly old (`Env.latelyMs`). A result based on it counts only if the lease still holds afterwards. */
-  latelyMs(): number {
-    return this.timeAt(Math.max(this.atMs, this.env.latelyMs()));
+  /** A cheaper `nowMs` that may be slightly old (`Env.coarseNowMs`). A result based on it counts only if the lease still holds afterwards. */
+  coarseNowMs(): number {
+    return this.timeAt(Math.max(this.atMs, this.env.cachedMonotonicMs()));
   }
 
   /** `atMs`: a single reading of the monotonic clock; time that passed between two readings would be lost. */
   private timeAt(atMs: number): number {
     // Count anew from here, so that a jump of the wall clock is followed only from then on. Not at every call: reading the clock costs as
     // much as a small read.
-    if (this.isLeading && atMs - this.atMs >= SLEW_EVERY_MS) this.set(this.slewedMs(atMs), atMs);
-    return Math.floor(this.countedMs(atMs));
+    if (this.isLeading && atMs - this.atMs >= SLEW_INTERVAL_MS) this.set(this.slewedMs(atMs), atMs);
+    return Math.floor(this.extrapolatedMs(atMs));
   }
 
   private set(timeMs: number, atMs: number): void {
@@ -211,25 +211,28 @@ export class SlotClock {
   }
 
   /** Slot time by the monotonic clock alone. */
-  private countedMs(atMs: number): number {
+  private extrapolatedMs(atMs: number): number {
     return this.timeMs + atMs - this.atMs;
   }
 
   /** A lower bound for slot time, which allows for leaders having slewed it back at the full rate. */
-  private leastAt(atMs: number): number {
-    return this.leastMs + (1 - SLEW) * (atMs - this.leastAtMs);
+  private lowerBoundAt(atMs: number): number {
+    return this.lowerBoundMs + (1 - SLEW_RATE) * (atMs - this.lowerBoundAtMs);
   }
 
   private slewedMs(atMs: number): number {
-    const countedMs = this.countedMs(atMs);
-    const slewMax = SLEW * (countedMs - this.timeMs);
-    return countedMs + Math.max(-slewMax, Math.min(slewMax, this.targetMs(countedMs, atMs) - countedMs));
+    const extrapolatedMs = this.extrapolatedMs(atMs);
+    const slewMax = SLEW_RATE * (extrapolatedMs - this.timeMs);
+    return (
+      extrapolatedMs +
+      Math.max(-slewMax, Math.min(slewMax, this.targetMs(extrapolatedMs, atMs) - extrapolatedMs))
+    );
   }
 
   /** The time to slew towards. Without the clocks of a majority there is none. */
-  private targetMs(countedMs: number, atMs: number): number {
+  private targetMs(extrapolatedMs: number, atMs: number): number {
     const time = this.clusterTime(atMs);
     if (time === 'local') return this.env.wallMs();
-    return typeof time === 'string' ? countedMs : clampTime(countedMs, time);
+    return typeof time === 'string' ? extrapolatedMs : clampTime(extrapolatedMs, time);
   }
 }

@@ -10,15 +10,15 @@ import type { Cut, GroupInfo, GroupMember, Merge, TableInfo } from '../../cluste
 import { HASH_SLOTS, hashRangeOfSlot, slotOfHash } from './hash-slot.js';
 import {
   ALL_NAMES,
-  compared,
-  earlierOf,
+  comparePositions,
   type Interval,
   isBefore,
+  minPosition,
   type Position,
   positionOfKey,
 } from './position.js';
 
-export type Slots = Pick<TableInfo, 'by' | 'slots' | 'starts' | 'groups'>;
+export type TableSlots = Pick<TableInfo, 'by' | 'slots' | 'starts' | 'groups'>;
 
 /** A range of hash slots; `first` and `last` are included. */
 export interface HashRange {
@@ -28,23 +28,25 @@ export interface HashRange {
 
 /** A table's slots in order. Made once, when it is first asked for. */
 class Layout {
-  private readonly inOrder: readonly { readonly from: Position; readonly slot: number }[];
+  private readonly sortedStarts: readonly { readonly from: Position; readonly slot: number }[];
   private readonly intervals: Interval[] = [];
-  private readonly slotOfEachHash: Uint16Array | undefined;
+  private readonly slotByHash: Uint16Array | undefined;
 
   constructor(starts: readonly Position[], end: Position) {
-    this.inOrder = starts.map((from, slot) => ({ from, slot })).sort((a, b) => compared(a.from, b.from));
-    this.inOrder.forEach(({ from, slot }, at) => {
-      this.intervals[slot] = { from, to: this.inOrder[at + 1]?.from ?? end };
+    this.sortedStarts = starts
+      .map((from, slot) => ({ from, slot }))
+      .sort((a, b) => comparePositions(a.from, b.from));
+    this.sortedStarts.forEach(({ from, slot }, at) => {
+      this.intervals[slot] = { from, to: this.sortedStarts[at + 1]?.from ?? end };
     });
     if (end !== HASH_SLOTS) return;
-    this.slotOfEachHash = new Uint16Array(HASH_SLOTS);
-    for (const { from, slot } of this.inOrder)
-      this.slotOfEachHash.fill(slot, from as number, this.intervals[slot]!.to as number);
+    this.slotByHash = new Uint16Array(HASH_SLOTS);
+    for (const { from, slot } of this.sortedStarts)
+      this.slotByHash.fill(slot, from as number, this.intervals[slot]!.to as number);
   }
 
   slotOf(position: Position): number {
-    return this.slotOfEachHash?.[position as number] ?? this.search(position);
+    return this.slotByHash?.[position as number] ?? this.search(position);
   }
 
   intervalOf(slot: number): Interval {
@@ -52,23 +54,23 @@ class Layout {
   }
 
   private search(position: Position): number {
-    let [low, high] = [0, this.inOrder.length - 1];
+    let [low, high] = [0, this.sortedStarts.length - 1];
     while (low < high) {
       const middle = (low + high + 1) >>> 1;
-      if (isBefore(position, this.inOrder[middle]!.from)) high = middle - 1;
+      if (isBefore(position, this.sortedStarts[middle]!.from)) high = middle - 1;
       else low = middle;
     }
-    return this.inOrder[low]!.slot;
+    return this.sortedStarts[low]!.slot;
   }
 }
 
 const layouts = new WeakMap<readonly Position[], Layout>();
 const UNSPLIT: readonly Position[] = [ALL_NAMES.from];
 
-function layoutOf(table: Slots, starts: readonly Position[]): Layout {
+function layoutOf(table: TableSlots, starts: readonly Position[]): Layout {
   let layout = layouts.get(starts);
   if (layout === undefined) {
-    layout = new Layout(starts, endOf(table));
+    layout = new Layout(starts, endPositionOf(table));
     layouts.set(starts, layout);
   }
   return layout;
@@ -79,11 +81,11 @@ export function isByRange({ by }: Pick<TableInfo, 'by'>): boolean {
 }
 
 /** The end of the table's positions. */
-function endOf(table: Slots): Position {
+function endPositionOf(table: TableSlots): Position {
   return isByRange(table) ? ALL_NAMES.to : HASH_SLOTS;
 }
 
-function startsIn(table: Slots): readonly Position[] | undefined {
+function explicitStartsOf(table: TableSlots): readonly Position[] | undefined {
   return table.starts ?? (isByRange(table) ? UNSPLIT : undefined);
 }
 
@@ -91,44 +93,44 @@ export function positionOf(table: Pick<TableInfo, 'by'>, key: Buffer): Position 
   return positionOfKey(key, isByRange(table));
 }
 
-export function slotOf(table: Slots, position: Position): number {
-  const starts = startsIn(table);
+export function slotOf(table: TableSlots, position: Position): number {
+  const starts = explicitStartsOf(table);
   return starts === undefined
     ? slotOfHash(position as number, table.slots)
     : layoutOf(table, starts).slotOf(position);
 }
 
-export function slotOfKey(table: Slots, key: Buffer): number {
+export function slotOfKey(table: TableSlots, key: Buffer): number {
   return table.slots === 1 ? 0 : slotOf(table, positionOf(table, key));
 }
 
-export function groupOf(table: Slots, position: Position): number {
+export function groupIdAt(table: TableSlots, position: Position): number {
   return table.groups[slotOf(table, position)]!.groupId;
 }
 
-export function groupOfKey(table: Slots, key: Buffer): number {
+export function groupIdOfKey(table: TableSlots, key: Buffer): number {
   return table.groups[slotOfKey(table, key)]!.groupId;
 }
 
-export function intervalOf(table: Slots, slot: number): Interval {
-  const starts = startsIn(table);
+export function intervalOf(table: TableSlots, slot: number): Interval {
+  const starts = explicitStartsOf(table);
   if (starts !== undefined) return layoutOf(table, starts).intervalOf(slot);
   const { first, last } = hashRangeOfSlot(slot, table.slots);
   return { from: first, to: last + 1 };
 }
 
 /** The value for `SlotRequest.meant`: the slot's interval in this topology; undefined if the table was never split or merged. */
-export function meantBy(table: Slots, slot: number): Interval | undefined {
+export function expectedRangeOfSlot(table: TableSlots, slot: number): Interval | undefined {
   return table.starts && intervalOf(table, slot);
 }
 
-/** As `meantBy`, for the slot of this group. */
-export function meantByGroup(table: Slots, groupId: number): Interval | undefined {
+/** As `expectedRangeOfSlot`, for the slot of this group. */
+export function expectedRangeOfGroup(table: TableSlots, groupId: number): Interval | undefined {
   return table.starts && intervalOfGroup(table, groupId);
 }
 
 /** The interval of a group's slot; undefined if the table has no such group. */
-export function intervalOfGroup(table: Slots, groupId: number): Interval | undefined {
+export function intervalOfGroup(table: TableSlots, groupId: number): Interval | undefined {
   const slot = slotOfGroup(table, groupId);
   return slot === undefined ? undefined : intervalOf(table, slot);
 }
@@ -138,58 +140,58 @@ export function slotOfGroup({ groups }: Pick<TableInfo, 'groups'>, groupId: numb
   return slotsByGroup(groups).get(groupId);
 }
 
-const slotsOfGroups = new WeakMap<readonly GroupInfo[], ReadonlyMap<number, number>>();
+const slotsByGroupCache = new WeakMap<readonly GroupInfo[], ReadonlyMap<number, number>>();
 
 /** Cached, because callers often look up each of thousands of groups in turn. */
 function slotsByGroup(groups: readonly GroupInfo[]): ReadonlyMap<number, number> {
-  let slots = slotsOfGroups.get(groups);
+  let slots = slotsByGroupCache.get(groups);
   if (slots === undefined) {
     slots = new Map(groups.map(({ groupId }, slot) => [groupId, slot]));
-    slotsOfGroups.set(groups, slots);
+    slotsByGroupCache.set(groups, slots);
   }
   return slots;
 }
 
 /** The hash slots of a slot in a table by hash. */
-export function hashRangeOf(table: Slots, slot: number): HashRange {
+export function hashRangeOf(table: TableSlots, slot: number): HashRange {
   const { from, to } = intervalOf(table, slot);
   return { first: from as number, last: (to as number) - 1 };
 }
 
 /** The slot whose interval follows; undefined: there is none. */
-export function slotAfter(table: Slots, slot: number): number | undefined {
+export function slotAfter(table: TableSlots, slot: number): number | undefined {
   const next = intervalOf(table, slot).to;
-  return next === endOf(table) ? undefined : slotOf(table, next);
+  return next === endPositionOf(table) ? undefined : slotOf(table, next);
 }
 
 /** The table after one of its slots is split. `members`: those of the new group. */
-export function withNewSlot(table: TableInfo, cut: Cut, members: readonly GroupMember[]): TableInfo {
+export function tableAfterSplit(table: TableInfo, split: Cut, members: readonly GroupMember[]): TableInfo {
   const starts = startsOf(table);
-  const newGroup: GroupInfo = { groupId: cut.sisterId, birthNodeIds: [], members, nextIncarnation: 1 };
+  const newGroup: GroupInfo = { groupId: split.sisterId, birthNodeIds: [], members, nextIncarnation: 1 };
   const { cuts = [], ...rest } = table;
-  const left = cuts.filter((one) => one !== cut);
+  const remaining = cuts.filter((other) => other !== split);
   return {
     ...rest,
     slots: table.slots + 1,
-    starts: [...starts, cut.at],
-    ...(left.length > 0 && { cuts: left }),
+    starts: [...starts, split.at],
+    ...(remaining.length > 0 && { cuts: remaining }),
     groups: [...table.groups, newGroup],
   };
 }
 
 /** The table after two of its slots are merged. */
-export function withoutSource(table: TableInfo, merge: Merge): TableInfo {
+export function tableAfterMerge(table: TableInfo, merge: Merge): TableInfo {
   const [target, source] = [slotOfGroup(table, merge.groupId)!, slotOfGroup(table, merge.guestId)!];
   const starts = [...startsOf(table)];
-  starts[target] = earlierOf(starts[target]!, starts[source]!);
+  starts[target] = minPosition(starts[target]!, starts[source]!);
   const { merges = [], ...rest } = table;
-  const left = merges.filter((one) => one !== merge);
+  const remaining = merges.filter((other) => other !== merge);
   return {
     ...rest,
     newestGroupId: newestGroupIdOf(table),
     slots: table.slots - 1,
     starts: starts.filter((_, slot) => slot !== source),
-    ...(left.length > 0 && { merges: left }),
+    ...(remaining.length > 0 && { merges: remaining }),
     groups: table.groups.filter((_, slot) => slot !== source),
   };
 }
@@ -200,6 +202,6 @@ function startsOf(table: TableInfo): readonly Position[] {
 
 /** The highest id of the groups that the table has or had, and of those that are going to be made. */
 export function newestGroupIdOf({ cuts = [], groups, newestGroupId = 0 }: TableInfo): number {
-  const ids = [...groups.map(({ groupId }) => groupId), ...cuts.map(({ sisterId }) => sisterId)];
+  const ids = [...groups.map(({ groupId }) => groupId), ...cuts.map(({ sisterId: rightId }) => rightId)];
   return ids.reduce((newest, id) => Math.max(newest, id), newestGroupId);
 }

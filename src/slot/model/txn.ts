@@ -66,7 +66,7 @@ export interface BytesRecord {
 export type ScanPosition = number | string;
 
 /** A range of a slot's keys, to be visited in order. */
-export interface Walk {
+export interface ScanRange {
   readonly from: ScanPosition;
   /** The end of the range; undefined: the end of the slot. */
   readonly to?: ScanPosition | undefined;
@@ -75,11 +75,11 @@ export interface Walk {
   /** Walks from `to` down to `from`; only in a table by range. */
   readonly isBackwards?: boolean;
   /** A filter. Names that it rejects still count toward `count`, but may be left out of the result. */
-  readonly wants?: WantedName | undefined;
+  readonly filter?: KeyFilter | undefined;
 }
 
 /** Whether the name in `bytes`, from `from` to `to`, is wanted. */
-export type WantedName = (bytes: Buffer, from: number, to: number) => boolean;
+export type KeyFilter = (bytes: Buffer, from: number, to: number) => boolean;
 
 export interface ScanPage {
   readonly keys: readonly { readonly key: Buffer; readonly kind: KeyRecord['kind'] }[];
@@ -99,21 +99,21 @@ export interface View {
   /** Starts tracking changes to these keys for WATCH. Returns the token that the transaction presents later (slot/requests/watch-check.ts). */
   watch(keys: readonly Buffer[]): string;
   /** Marks the present state of the keys for `isUnchanged`; for units that read without locks. */
-  mark(keys: readonly Buffer[]): string;
+  takeReadVersion(keys: readonly Buffer[]): string;
   /** Whether the keys have not changed or expired since the mark, and no unit has locked them to change them. */
-  isUnchanged(keys: readonly Buffer[], mark: string): boolean;
+  isUnchanged(keys: readonly Buffer[], takeReadVersion: string): boolean;
   /** `isUnchanged` for all keys of the slot. Locks of `unit`, the caller, don't count. */
-  isQuiet(mark: string, unit: string): boolean;
+  isSlotUnchanged(takeReadVersion: string, txnId: string): boolean;
   /** Whether the table is by range, so that its keys lie in the order of their names. */
   readonly isByRange: boolean;
   /** The next keys of a walk. A short or empty page is not the end: only `next` shows that. */
-  scan(walk: Walk): ScanPage;
+  scan(scanRange: ScanRange): ScanPage;
   /** A key that is likely to outlive the others; it may not exist. Replicas may differ in this, so no logged command may use it. */
   longLivedKey?(): Buffer | undefined;
   /** The number that stands for a name in a SCAN cursor (slot/state/scan/cursors.ts). */
-  cursorOf(name: string): number;
+  cursorForName(name: string): number;
   /** undefined: this replica doesn't know the cursor, or not any more. */
-  nameOfCursor(cursor: number): string | undefined;
+  nameForCursor(cursor: number): string | undefined;
   /** The string at the key; an empty one where there is nothing. */
   text(key: Buffer): Text;
   /** Loads what reading the strings at these keys whole will need, together; keys of other types are passed over. */
@@ -128,12 +128,12 @@ export interface View {
   stream(key: Buffer, kind?: RowsKind): Stream;
   sparseBytes(key: Buffer, kind: ModuleKind): SparseBytes;
   /** For scripts, which name keys while they run: throws ForeignKeys where one may lie in another slot. `all`: all keys of the table. */
-  claim(keys: readonly Buffer[] | 'all'): void;
+  claimKeys(keys: readonly Buffer[] | 'all'): void;
   /**
    * Runs a script's command as if its keys were empty, after a page fault on them. The reply is worthless, but lets the script go on and
    * reveal which other keys it needs.
    */
-  blindly<Result>(run: () => Result): Result;
+  dryRun<Result>(run: () => Result): Result;
   /** For units over several slots: what the engine would hold under these names (slot/state/write-set.ts). */
   rows(names: readonly Buffer[]): readonly (Buffer | undefined)[];
   /** Reads an internal record, which no client sees (model/internal-records.ts). Never a page fault. */
@@ -144,7 +144,7 @@ export interface View {
   internalBytes(prefix: string): number;
 }
 
-/** What a write's handler works on. `WriteTxn` (state/write-txn.ts) implements it; `TrialTxn` for a trial that may not change anything. */
+/** What a write's handler works on. `WriteTxn` (state/write-txn.ts) implements it; `ReadOnlyTxn` for a trial that may not change anything. */
 export interface Txn extends View {
   /** Makes or replaces the key whole, expiry included. */
   put(key: Buffer, record: KeyRecord): void;
@@ -162,23 +162,23 @@ export interface Txn extends View {
   /** Sends a message or key event to its subscribers once the entry is applied, unless the command fails. */
   publish(notice: Notice): void;
   /** Starts recording changes to keys, and returns a function that lists them. undefined if no client listens to key events. */
-  followChanges(): (() => readonly KeyChange[]) | undefined;
+  trackChanges(): (() => readonly KeyChange[]) | undefined;
   /** Copies the value and expiry of `from` to `to`. False if `from` doesn't exist. */
   copy(from: Buffer, to: Buffer): boolean;
   /**
    * Copies `from` to the key `to` of another table. False if `from` doesn't exist, or `to` exists and must not be replaced. Only a unit has
    * this method, since a slot knows no other table (node/txn/table-txn.ts).
    */
-  copyInto?(tableId: number, from: Buffer, to: Buffer, how: CopyInto): boolean;
+  copyInto?(tableId: number, from: Buffer, to: Buffer, options: CopyIntoOptions): boolean;
   /** Applies what a unit did to keys of this slot (slot/state/write-set.ts). */
-  takeOver(effects: Buffer): void;
+  applyWriteSet(writeSet: Buffer): void;
   /** Sets an internal record; undefined removes it. */
   putInternal(name: string, value: Buffer | undefined): void;
   /** Returns a function that undoes all changes made after this call. Call such functions newest first, and each at most once. */
   savepoint(): () => void;
 }
 
-export interface CopyInto {
+export interface CopyIntoOptions {
   readonly mayReplace: boolean;
   /** The key event that is published for the destination key. */
   readonly event: string;
@@ -207,11 +207,11 @@ export type Notice = ChannelMessage | KeyEvent;
 export interface KeyChange {
   readonly key: Buffer;
   /** The key before the change. It may have expired already, without having been removed. */
-  readonly before: KeyFacts | undefined;
-  readonly after: KeyFacts | undefined;
+  readonly before: KeySummary | undefined;
+  readonly after: KeySummary | undefined;
 }
 
-export interface KeyFacts {
+export interface KeySummary {
   readonly kind: KeyRecord['kind'];
   readonly expireAtMs: number | undefined;
   /** The key is a hash, and `expireAtMs` is the time at which its last field expires. */
@@ -222,7 +222,7 @@ export interface KeyFacts {
 export interface ScriptUser {
   readonly name: string;
   /** As ACL writes them, without passwords. */
-  readonly rights: string;
+  readonly permissions: string;
 }
 
 /** The only clock a handler has. */
@@ -235,7 +235,7 @@ export interface ReadContext {
    */
   readonly random: Random;
   /** True for a read that is not part of a transaction. */
-  readonly isAlone?: boolean;
+  readonly isStandalone?: boolean;
   /** The user whose rights limit a script's calls; undefined: no limit. */
   readonly user?: ScriptUser | undefined;
 }
@@ -244,23 +244,23 @@ export interface WriteContext extends ReadContext {
   /** The Raft index of the entry. */
   readonly index: number;
   /** The cluster's feature level when the entry was made. A handler whose behaviour changed between levels chooses by this. */
-  readonly rules: number;
+  readonly featureLevel: number;
 }
 
 /** Thrown by `claim`: the run's effects are dropped, and it starts again as a unit over several slots. */
-export class ForeignKeys {}
+export class CrossSlotAccess {}
 
 /** Thrown by a View whose memory lacks something. Caught by the slot, never by a handler. */
 export class PageFault {
   constructor(
     readonly needs: readonly PageNeed[],
     /** True if the data is missing in another View than the one on which the command runs. */
-    readonly isElsewhere = false,
+    readonly isInOtherView = false,
   ) {}
 }
 
 /** A trial (slot/state/read-only-txn.ts) would have changed something. */
-export class NeedsLog extends PageFault {
+export class WriteAttempted extends PageFault {
   constructor() {
     super([{ kind: 'log' }]);
   }
@@ -269,7 +269,7 @@ export class NeedsLog extends PageFault {
 export type PageNeed =
   | { readonly kind: 'record'; readonly key: Buffer }
   | { readonly kind: 'page'; readonly generation: Generation; readonly page: number }
-  | { readonly kind: 'range'; readonly walk: Walk }
+  | { readonly kind: 'range'; readonly scanRange: ScanRange }
   /** The next part of the expiry index. */
   | { readonly kind: 'expiries' }
   /** A read met an expired key, but no applied entry has a stamp that late: the read waits for a clock entry. */

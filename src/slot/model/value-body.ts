@@ -48,17 +48,17 @@ export interface SortedBody {
   scores: InlinePairs | undefined;
 }
 
-/** A small hash of which some fields expire. `expiries` has their times by field, `deaths` the same by time (slot/state/expiry/field-expiry.ts). */
+/** A small hash of which some fields expire. `expiries` has their times by field, `byExpiry` the same by time (slot/state/expiry/field-expiry.ts). */
 export interface ExpiringBody {
   readonly form: 'expiring';
   readonly members: InlinePairs;
   readonly expiries: InlinePairs;
-  readonly deaths: InlinePairs;
-  readonly times: FieldTimes;
+  readonly byExpiry: InlinePairs;
+  readonly fieldExpiry: FieldExpirySummary;
 }
 
 /** A summary of a hash's field expiries, kept in its record so that it can be read without opening the hash. */
-export interface FieldTimes {
+export interface FieldExpirySummary {
   /** When the first field expires. */
   readonly firstMs: number;
   /** When the last field expires, and the key with it; undefined: some fields never expire. */
@@ -73,7 +73,7 @@ export interface PagedBody {
   /** Two for a sorted set (members, scores), three for a hash with expiries, else one. */
   readonly roots: readonly TreeRoot[];
   /** undefined: no field expires. */
-  readonly times: FieldTimes | undefined;
+  readonly fieldExpiry: FieldExpirySummary | undefined;
 }
 
 /** A string in pages of one size: page n holds what follows the first (n - 1) * chunkBytes bytes; only the last may be short. */
@@ -93,8 +93,8 @@ export interface Generation {
   readonly name: string;
 }
 
-export function generationOfNumbers(index: number, ordinal: number, home: Position): Generation {
-  return { index, ordinal, home, name: `${index}.${ordinal}.${home}` };
+export function createGeneration(index: number, ordinal: number, originPosition: Position): Generation {
+  return { index, ordinal, home: originPosition, name: `${index}.${ordinal}.${originPosition}` };
 }
 
 /** The sizes at which bodies turn from inline to paged. They must be the same on every node; tests choose their own. */
@@ -123,25 +123,25 @@ export function inlinePairs(keys: readonly string[], values: readonly string[]):
   return { keys, values, bytes };
 }
 
-export const NO_PAIRS: InlinePairs = { keys: [], values: [], bytes: 0 };
-const NO_ROWS: InlineBody = { form: 'pairs', members: NO_PAIRS };
-const NO_BODIES: Readonly<Record<CollectionKind, InlineBody>> = {
-  hash: { form: 'pairs', members: NO_PAIRS },
-  set: { form: 'pairs', members: NO_PAIRS },
-  zset: { form: 'sorted', members: NO_PAIRS, scores: undefined },
+export const EMPTY_PAIRS: InlinePairs = { keys: [], values: [], bytes: 0 };
+const EMPTY_ROWS_BODY: InlineBody = { form: 'pairs', members: EMPTY_PAIRS };
+const EMPTY_BODIES: Readonly<Record<CollectionKind, InlineBody>> = {
+  hash: { form: 'pairs', members: EMPTY_PAIRS },
+  set: { form: 'pairs', members: EMPTY_PAIRS },
+  zset: { form: 'sorted', members: EMPTY_PAIRS, scores: undefined },
   list: { form: 'items', list: { items: [], bytes: 0 } },
 };
 
 export function isCollection(kind: string): kind is CollectionKind {
-  return kind in NO_BODIES;
+  return kind in EMPTY_BODIES;
 }
 
 export function emptyBody(kind: BodyKind): InlineBody {
-  return isCollection(kind) ? NO_BODIES[kind] : NO_ROWS;
+  return isCollection(kind) ? EMPTY_BODIES[kind] : EMPTY_ROWS_BODY;
 }
 
-export function timesOf(body: Body): FieldTimes | undefined {
-  return body.form === 'expiring' || body.form === 'paged' ? body.times : undefined;
+export function fieldExpiryOf(body: Body): FieldExpirySummary | undefined {
+  return body.form === 'expiring' || body.form === 'paged' ? body.fieldExpiry : undefined;
 }
 
 export function bodyCount(body: Body): number {
@@ -156,14 +156,14 @@ const ITEM_OVERHEAD_BYTES = 40;
 /** What a paged value counts for in memory, without its pages. */
 export const PAGED_BYTES = 320;
 
-export function isInlineSized(body: InlineBody, { inlineEntriesMax, inlineBytesMax }: BodyLimits): boolean {
+export function fitsInline(body: InlineBody, { inlineEntriesMax, inlineBytesMax }: BodyLimits): boolean {
   return bodyCount(body) <= inlineEntriesMax && inlineBytes(body) <= inlineBytesMax;
 }
 
 function inlineBytes(body: InlineBody): number {
   if (body.form === 'items') return body.list.bytes;
   const { bytes } = body.members;
-  return body.form === 'expiring' ? bytes + body.expiries.bytes + body.deaths.bytes : bytes;
+  return body.form === 'expiring' ? bytes + body.expiries.bytes + body.byExpiry.bytes : bytes;
 }
 
 /** What the body costs in memory, without its pages. */
@@ -175,7 +175,7 @@ export function bodyBytes(body: Body): number {
       // Counts both trees even if the second is not built yet: a body's cost must not change while it is cached.
       return 2 * pairsBytes(body.members);
     case 'expiring':
-      return pairsBytes(body.members) + pairsBytes(body.expiries) + pairsBytes(body.deaths);
+      return pairsBytes(body.members) + pairsBytes(body.expiries) + pairsBytes(body.byExpiry);
     case 'items':
       return body.list.bytes + body.list.items.length * ITEM_OVERHEAD_BYTES;
     case 'paged':

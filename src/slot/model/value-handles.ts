@@ -42,9 +42,9 @@ export interface Ordered {
   getAll(keys: readonly Buffer[]): readonly (Buffer | undefined)[];
   at(rank: number): Pair | undefined;
   /** The number of keys that sort before this one, which need not exist. */
-  below(key: Buffer): number;
+  countBelow(key: Buffer): number;
   /** Iterates from the pair at `rank`. `most`: an upper bound on the pairs, of which nearly all will be read; they are loaded together. */
-  from(rank: number, direction: Direction, most?: number): Iterable<Pair>;
+  iterateFrom(rank: number, direction: Direction, limit?: number): Iterable<Pair>;
   /** Loads what the run will need of these ranks, together. */
   prefetchRanks(ranks: readonly number[]): void;
 }
@@ -67,16 +67,16 @@ export interface Fields {
   /** Looks up all names in one pass. */
   getAll(names: readonly Buffer[]): readonly (Buffer | undefined)[];
   /** Pairs at these ranks in hash order, which is how random ones are picked. All of the ranks exist. */
-  atAll(ranks: readonly number[]): Pair[];
+  atRanks(ranks: readonly number[]): Pair[];
   all(): Iterable<Pair>;
-  /** All members of a set or sorted set in stored form, with their hashes, so that `putKept` need not compute these again. */
-  kept(): Iterable<Pair>;
+  /** All members of a set or sorted set in stored form, with their hashes, so that `putStored` need not compute these again. */
+  storedPairs(): Iterable<Pair>;
   /** About `count` pairs from a position in hash order (0 <= position < 2^32). Names that share a position come in the same page. */
   scan(position: number, count: number): FieldPage;
   /** For a hash: when each of these fields expires; undefined: never, or it isn't there. */
   expiries(names: readonly Buffer[]): readonly (number | undefined)[];
   /** For a hash: when the next of its fields expires; undefined: none ever does. */
-  readonly nextDeathMs: number | undefined;
+  readonly nextExpiryMs: number | undefined;
 }
 
 /** `atMs` undefined: never. */
@@ -97,7 +97,7 @@ export interface EditableFields extends Fields {
   /** Puts the pairs in one pass, with the same result as one by one. Returns how many names are new. */
   putAll(pairs: readonly Pair[]): number;
   /** `putAll` for members in stored form (`kept`). */
-  putKept(members: readonly Pair[]): number;
+  putStored(members: readonly Pair[]): number;
   /** Deletes in one pass. Returns how many of the names existed. */
   deleteAll(names: readonly Buffer[]): number;
   /** For a hash: sets the expiries of fields, which must exist and be named once. Putting a field again removes its expiry. */
@@ -117,7 +117,7 @@ export interface EditableSorted extends Sorted {
   /** Puts members with their scores in one pass, with the same result as one by one. Returns how many members are new. */
   putAll(scored: readonly Pair[]): number;
   /** `putAll` for members in stored form (`kept`). `join` combines two scores that are given for one member. */
-  putKept(scored: readonly Pair[], join: (earlier: Buffer, later: Buffer) => Buffer): number;
+  putStored(scored: readonly Pair[], join: (earlier: Buffer, later: Buffer) => Buffer): number;
   /** Deletes in one pass. Returns how many of the members existed. */
   deleteAll(members: readonly Buffer[]): number;
   /** Deletes by rank in the order of scores. */
@@ -129,9 +129,9 @@ export interface Items {
   readonly count: number;
   at(rank: number): Buffer | undefined;
   /** See `Ordered.from`. */
-  from(rank: number, direction: Direction, most?: number): Iterable<Buffer>;
+  iterateFrom(rank: number, direction: Direction, limit?: number): Iterable<Buffer>;
   /** Yields, lazily, the ranks at which `item` occurs among the items that `from` would give. */
-  ranksOf(item: Buffer, rank: number, direction: Direction, most?: number): Iterable<number>;
+  ranksOf(item: Buffer, rank: number, direction: Direction, limit?: number): Iterable<number>;
 }
 
 export interface EditableItems extends Items {
@@ -175,16 +175,16 @@ export interface SparseBytes {
   /** All of it is in memory: there is nothing to load ahead. */
   readonly isLoaded: boolean;
   /** Names offsets that the run will read, so that one fault loads them together. */
-  prefetch(places: readonly number[]): void;
-  at(place: number): number;
+  prefetch(offsets: readonly number[]): void;
+  at(offset: number): number;
   /** The bytes from `from` up to but excluding `to`. */
   slice(from: number, to: number): Buffer;
 }
 
 /** Changes are visible through this handle at once, and through others after `save`. */
 export interface EditableSparseBytes extends SparseBytes {
-  set(place: number, byte: number): void;
-  write(place: number, bytes: Buffer): void;
+  set(offset: number, byte: number): void;
+  write(offset: number, bytes: Buffer): void;
   /** Makes the value if there is none. `length`: a longer one than before adds zeros, a shorter one truncates the bytes. */
   save(head: Buffer, length?: number): void;
 }

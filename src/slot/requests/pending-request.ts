@@ -9,7 +9,7 @@
  * only after that.
  */
 import { invariant } from '../../util/assert.js';
-import type { RangeCache } from '../state/scan/scan-index-loader.js';
+import type { LoadProgress } from '../state/scan/scan-index-loader.js';
 import type { Outcome, SlotRequest } from './request.js';
 
 export type RequestState =
@@ -51,40 +51,40 @@ const NEXT_STATES: Readonly<Record<RequestState, readonly RequestState[]>> = {
   answered: [],
 };
 
-export type Taken<R> = TakenWrite<R> | TakenRead<R>;
+export type PendingRequest<R> = PendingWrite<R> | PendingRead<R>;
 
-abstract class TakenRequest<R> {
+abstract class BasePendingRequest<R> {
   state: RequestState = 'arrived';
   /** Set when the request has passed the locks. */
-  lane!: Lane<R>;
+  sessionOrder!: SessionOrder<R>;
   /** How many of the lane's writes come before this request. Set when it is queued, or asks for a read index. */
   writesBefore = 0;
 
   constructor(public request: SlotRequest<R>) {}
 
-  moveTo(next: RequestState): void {
+  transitionTo(next: RequestState): void {
     const { state } = this;
     if (!NEXT_STATES[state].includes(next))
       invariant(false, 'a request skips a state', { state, next, session: this.request.session });
     this.state = next;
   }
 
-  answer(outcome: Outcome<R>): void {
+  complete(outcome: Outcome<R>): void {
     const { state, request } = this;
     if (outcome.kind === (state === 'logged' ? 'refused' : 'unknown'))
       invariant(false, 'an outcome contradicts the log', { state, outcome, session: request.session });
-    this.moveTo('answered');
+    this.transitionTo('answered');
     request.done(outcome);
   }
 }
 
-export class TakenWrite<R> extends TakenRequest<R> {
+export class PendingWrite<R> extends BasePendingRequest<R> {
   readonly kind = 'write';
   /** The slot time at which a watched key or field expires: the write is refused if its entry is stamped at or after it. */
-  untilStampMs: number | undefined;
+  watchExpiresAtMs: number | undefined;
 }
 
-export class TakenRead<R> extends TakenRequest<R> {
+export class PendingRead<R> extends BasePendingRequest<R> {
   readonly kind = 'read';
   /** The session's later writes wait for it. */
   isBarrier = false;
@@ -93,13 +93,13 @@ export class TakenRead<R> extends TakenRequest<R> {
   /** The read relies on the leader's lease, which must still hold when it has run. */
   leased = false;
   /** The replies of a run that outlasted the lease. They are sent once Raft confirms that this replica still leads. */
-  seen: readonly R[] | undefined;
+  unconfirmedReplies: readonly R[] | undefined;
   /** Fixed at the first run, so that reruns see the same time. */
   nowMs: number | undefined;
   /** The read met a key that has expired by this slot time: it runs again once an entry with at least this stamp is applied. */
   untilStampMs = 0;
   /** What was loaded for the read; set at its first load. The loader keeps that in memory until the read is answered. */
-  ranges: RangeCache | undefined;
+  progress: LoadProgress | undefined;
   /** Drawn when a run first needs random numbers. Later runs must pick the same elements, or each would fault on other pages. */
   seed: number | undefined;
 }
@@ -111,99 +111,100 @@ export class TakenRead<R> extends TakenRequest<R> {
  * right before it (reads.ts). It does wait for reads that would hold up the whole slot if they ran there (*barriers*): reads of all keys,
  * and reads that wait for the disk.
  */
-export class Lane<R> {
+export class SessionOrder<R> {
   /** Unanswered reads; `barriers` counts the barriers among them. */
-  readsOut = 0;
+  pendingReadCount = 0;
   barriers = 0;
-  writesTaken = 0;
+  writesQueued = 0;
   writesSettled = 0;
   /** A write that waits behind a barrier, and all requests that came after it. */
-  readonly held: Taken<R>[] = [];
+  readonly held: PendingRequest<R>[] = [];
   /** The reads in the order taken; an answered one is removed when it reaches the front. */
-  private readonly reads: TakenRead<R>[] = [];
+  private readonly reads: PendingRead<R>[] = [];
 
   get isIdle(): boolean {
-    return this.readsOut === 0 && this.writesTaken === this.writesSettled && this.held.length === 0;
+    return this.pendingReadCount === 0 && this.writesQueued === this.writesSettled && this.held.length === 0;
   }
 
   /** Whether the request may go on, once no earlier one is held. */
-  admits({ kind }: Taken<R>): boolean {
+  admits({ kind }: PendingRequest<R>): boolean {
     return kind === 'read' || this.barriers === 0;
   }
 
-  addRead(read: TakenRead<R>): void {
-    this.readsOut++;
-    this.openReads();
+  addRead(read: PendingRead<R>): void {
+    this.pendingReadCount++;
+    this.pendingReads();
     this.reads.push(read);
   }
 
   /** Drops answered reads from the front, and returns the rest. Later ones among these may be answered, too. */
-  openReads(): readonly TakenRead<R>[] {
+  pendingReads(): readonly PendingRead<R>[] {
     const { reads } = this;
     while (reads[0]?.state === 'answered') reads.shift();
     return reads;
   }
 
   /** The unanswered reads that the session sent before this write. */
-  openBefore(write: TakenWrite<R>): readonly TakenRead<R>[] {
-    const open: TakenRead<R>[] = [];
-    for (const read of this.openReads()) {
+  pendingReadsBefore(write: PendingWrite<R>): readonly PendingRead<R>[] {
+    const pending: PendingRead<R>[] = [];
+    for (const read of this.pendingReads()) {
       if (read.writesBefore > write.writesBefore) break;
-      if (read.state !== 'answered') open.push(read);
+      if (read.state !== 'answered') pending.push(read);
     }
-    return open;
+    return pending;
   }
 }
 
 /** With this many lanes, the idle ones are dropped. */
-const LANES_MAX = 64;
+const PRUNE_THRESHOLD_MIN = 64;
 
 /**
  * The lanes of a slot, by session. Some idle ones are kept: a map that is emptied and refilled for each request allocates a new hash table
  * each time, in V8's old generation if the map is old, and only a full garbage collection frees it.
  */
-export class Lanes<R> {
-  private readonly lanes = new Map<string, Lane<R>>();
+export class SessionOrders<R> {
+  private readonly bySession = new Map<string, SessionOrder<R>>();
   /** Grows with the lanes in use, so that not every new lane causes a search for idle ones. */
-  private lanesMax = LANES_MAX;
+  private pruneThreshold = PRUNE_THRESHOLD_MIN;
 
   get size(): number {
-    return this.lanes.size;
+    return this.bySession.size;
   }
 
-  of(session: string): Lane<R> {
-    const known = this.lanes.get(session);
-    if (known !== undefined) return known;
-    if (this.lanes.size >= this.lanesMax) this.dropIdle();
-    const lane = new Lane<R>();
-    this.lanes.set(session, lane);
-    return lane;
+  getOrCreate(session: string): SessionOrder<R> {
+    const existing = this.bySession.get(session);
+    if (existing !== undefined) return existing;
+    if (this.bySession.size >= this.pruneThreshold) this.dropIdle();
+    const sessionOrder = new SessionOrder<R>();
+    this.bySession.set(session, sessionOrder);
+    return sessionOrder;
   }
 
   /** Whether the session has requests under way here. */
-  hasOf(session: string): boolean {
-    return this.lanes.get(session)?.isIdle === false;
+  hasPending(session: string): boolean {
+    return this.bySession.get(session)?.isIdle === false;
   }
 
   busySessions(): readonly string[] {
-    return [...this.lanes.keys()].filter((session) => this.hasOf(session));
+    return [...this.bySession.keys()].filter((session) => this.hasPending(session));
   }
 
   /** The unanswered reads of all lanes. */
-  openReads(): TakenRead<R>[] {
-    const reads = [...this.lanes.values()].flatMap((lane) => lane.openReads());
+  pendingReads(): PendingRead<R>[] {
+    const reads = [...this.bySession.values()].flatMap((sessionOrder) => sessionOrder.pendingReads());
     return reads.filter(({ state }) => state !== 'answered');
   }
 
   /** Drops all lanes, and returns the requests that they held back, session by session. */
-  takeHeld(): Taken<R>[] {
-    const held = [...this.lanes.values()].flatMap((lane) => lane.held.splice(0));
-    this.lanes.clear();
+  takeHeld(): PendingRequest<R>[] {
+    const held = [...this.bySession.values()].flatMap((sessionOrder) => sessionOrder.held.splice(0));
+    this.bySession.clear();
     return held;
   }
 
   private dropIdle(): void {
-    for (const [session, lane] of this.lanes) if (lane.isIdle) this.lanes.delete(session);
-    this.lanesMax = Math.max(LANES_MAX, 2 * this.lanes.size);
+    for (const [session, sessionOrder] of this.bySession)
+      if (sessionOrder.isIdle) this.bySession.delete(session);
+    this.pruneThreshold = Math.max(PRUNE_THRESHOLD_MIN, 2 * this.bySession.size);
   }
 }

@@ -7,12 +7,12 @@
  */
 import { RANGE_CHECK_LEVEL } from '../../cluster/features.js';
 import type { Raft } from '../../raft/raft.js';
-import type { Step } from '../model/internal-commands.js';
-import { argumentsOf, bytesOfGroup, ENTRY_HEAD_BYTES_MAX, encodeEntry } from '../model/log-entry.js';
-import { type Group, stepGroup } from '../model/request-body.js';
-import type { ClockEntries } from '../state/expiry/active-expiry.js';
-import type { TakenWrite } from './pending-request.js';
-import type { Requests } from './request-tracker.js';
+import type { InternalCommand } from '../model/internal-commands.js';
+import { argumentCountOf, ENTRY_HEADER_BYTES_MAX, encodeEntry, maxEncodedBytes } from '../model/log-entry.js';
+import { internalBatch, type RequestBody } from '../model/request-body.js';
+import type { ClockEntryProposer } from '../state/expiry/active-expiry.js';
+import type { PendingWrite } from './pending-request.js';
+import type { RequestTracker } from './request-tracker.js';
 import type { ServedSlot } from './served-slot.js';
 
 /**
@@ -21,8 +21,8 @@ import type { ServedSlot } from './served-slot.js';
  */
 const ENTRY_ARGUMENTS_TARGET = 4096;
 
-export class Proposals<R> implements ClockEntries {
-  private clockWanted = false;
+export class Proposals<R> implements ClockEntryProposer {
+  private needsClockEntry = false;
   /** Index of the newest entry without commands; Infinity: one is wanted and not proposed yet. */
   private sweepIndex = 0;
   /** Index of the newest entry that this leader knows to be in its log. Applying it advances slot time. */
@@ -32,20 +32,20 @@ export class Proposals<R> implements ClockEntries {
 
   constructor(
     private readonly slot: ServedSlot<R>,
-    private readonly requests: Requests<R>,
+    private readonly requests: RequestTracker<R>,
   ) {}
 
-  get wanted(): boolean {
-    return this.requests.queuedCount > 0 || this.clockWanted;
+  get hasWork(): boolean {
+    return this.requests.queuedCount > 0 || this.needsClockEntry;
   }
 
-  wantClock(): void {
-    this.clockWanted = true;
+  requestClockEntry(): void {
+    this.needsClockEntry = true;
   }
 
   /** Asks for an entry without commands, which may remove more expired keys than one with commands. */
-  wantSweep(): void {
-    this.clockWanted = true;
+  requestSweep(): void {
+    this.needsClockEntry = true;
     this.sweepIndex = Number.POSITIVE_INFINITY;
   }
 
@@ -59,67 +59,67 @@ export class Proposals<R> implements ClockEntries {
   }
 
   /** Called on election. Entries that this replica proposed beyond `lastIndex` in an earlier term were cut off, and will never be applied. */
-  lead(lastIndex: number): void {
+  becomeLeader(lastIndex: number): void {
     this.newestIndex = lastIndex;
   }
 
-  follow(): void {
-    this.clockWanted = false;
+  becomeFollower(): void {
+    this.needsClockEntry = false;
     this.sweepIndex = 0;
   }
 
   proposeAll(): void {
     if (this.sweepIndex === Number.POSITIVE_INFINITY && !this.propose([])) return;
-    while (this.wanted && this.propose(this.takeBatch()));
+    while (this.hasWork && this.propose(this.takeBatch()));
   }
 
-  private takeBatch(): TakenWrite<R>[] {
+  private takeBatch(): PendingWrite<R>[] {
     const { entryBytesTarget, raft } = this.slot.settings;
-    let bytes = ENTRY_HEAD_BYTES_MAX;
+    let bytes = ENTRY_HEADER_BYTES_MAX;
     let argumentCount = 0;
-    return this.requests.takeQueued(({ group }) => {
-      const more = bytesOfGroup(group);
+    return this.requests.takeQueued(({ body }) => {
+      const bodyBytes = maxEncodedBytes(body);
       const isFull = bytes >= entryBytesTarget || argumentCount >= ENTRY_ARGUMENTS_TARGET;
       // Stay within Raft's limit: a large command must not get the others of its entry refused.
-      if (argumentCount > 0 && (isFull || bytes + more > raft.proposalBytesMax)) return false;
-      bytes += more;
-      argumentCount += Math.max(1, argumentsOf(group));
+      if (argumentCount > 0 && (isFull || bytes + bodyBytes > raft.proposalBytesMax)) return false;
+      bytes += bodyBytes;
+      argumentCount += Math.max(1, argumentCountOf(body));
       return true;
     });
   }
 
   /** False when Raft refuses: this replica doesn't lead, is handing over, or its uncommitted log is full. The writes stay in the queue. */
-  private propose(taken: readonly TakenWrite<R>[]): boolean {
-    const timeMs = this.slot.clock.stamp();
-    const writes = this.withoutLate(taken, timeMs);
+  private propose(batch: readonly PendingWrite<R>[]): boolean {
+    const timeMs = this.slot.clock.nextStamp();
+    const writes = this.rejectExpiredWatches(batch, timeMs);
     const result = this.append(
       timeMs,
-      writes.map((write) => write.request.group),
+      writes.map((write) => write.request.body),
     );
     if (result.kind === 'accepted') {
-      this.clockWanted = false;
+      this.needsClockEntry = false;
       this.newestIndex = result.index;
-      if (taken.length === 0) this.sweepIndex = result.index;
-      if (writes.length > 0) this.requests.appended(result.index, result.term, writes);
+      if (batch.length === 0) this.sweepIndex = result.index;
+      if (writes.length > 0) this.requests.onAppended(result.index, result.term, writes);
       return true;
     }
-    if (result.why === 'tooLarge') {
-      this.requests.refuseWrites(writes, 'tooLarge');
+    if (result.reason === 'tooLarge') {
+      this.requests.rejectWrites(writes, 'tooLarge');
       return true;
     }
-    this.requests.putBack(writes);
+    this.requests.requeueWrites(writes);
     return false;
   }
 
   /** Proposes an entry that holds only this step, for which no request waits. False: Raft refuses it now. */
-  proposeOwn(step: Step): boolean {
-    const result = this.append(this.slot.clock.stamp(), [stepGroup(step)]);
+  proposeInternal(command: InternalCommand): boolean {
+    const result = this.append(this.slot.clock.nextStamp(), [internalBatch(command)]);
     if (result.kind === 'accepted') this.newestIndex = result.index;
     return result.kind === 'accepted';
   }
 
   /** Proposes an entry without commands with this stamp, and returns its index; undefined if Raft rejects it now. */
-  proposeClock(timeMs: number): number | undefined {
+  proposeClockEntry(timeMs: number): number | undefined {
     const result = this.append(timeMs, []);
     if (result.kind !== 'accepted') return undefined;
     this.newestIndex = result.index;
@@ -130,37 +130,40 @@ export class Proposals<R> implements ClockEntries {
    * Appends an entry, preceded by the slot's range if the log does not hold that yet. The topology's range is right here: this leader has applied
    * all entries of earlier terms, and none of them was a split or merge.
    */
-  private append(timeMs: number, groups: readonly Group[]): ReturnType<Raft['propose']> {
+  private append(timeMs: number, bodies: readonly RequestBody[]): ReturnType<Raft['propose']> {
     const { peers, raft, state } = this.slot;
-    const { isLogged, initialInterval: interval } = state.own;
-    const isMissing = !isLogged && interval !== undefined && this.rangeProposedInTerm !== raft.term;
-    if (isMissing && peers.featureLevel() >= RANGE_CHECK_LEVEL) {
-      const result = this.appendEntry(timeMs, [stepGroup({ kind: 'initialRange', interval })]);
+    const { isLogged, initialInterval: interval } = state.ownership;
+    const isRangeUnlogged = !isLogged && interval !== undefined && this.rangeProposedInTerm !== raft.term;
+    if (isRangeUnlogged && peers.featureLevel() >= RANGE_CHECK_LEVEL) {
+      const result = this.appendEntry(timeMs, [internalBatch({ kind: 'initialRange', interval })]);
       if (result.kind !== 'accepted') return result;
       this.rangeProposedInTerm = raft.term;
     }
-    return this.appendEntry(timeMs, groups);
+    return this.appendEntry(timeMs, bodies);
   }
 
-  private appendEntry(timeMs: number, groups: readonly Group[]): ReturnType<Raft['propose']> {
+  private appendEntry(timeMs: number, bodies: readonly RequestBody[]): ReturnType<Raft['propose']> {
     const { env, peers, raft } = this.slot;
-    const rules = peers.featureLevel();
+    const featureLevel = peers.featureLevel();
     const data = encodeEntry({
-      rules,
+      featureLevel,
       timeMs,
       seedHigh: env.random.u32(),
       seedLow: env.random.u32(),
-      groups,
+      bodies,
     });
     return raft.propose(data, env.monotonicMs());
   }
 
   /** Refuses the transactions of which a watched key or field has expired by `timeMs`, and returns the other writes. */
-  private withoutLate(writes: readonly TakenWrite<R>[], timeMs: number): readonly TakenWrite<R>[] {
-    const isLate = ({ untilStampMs }: TakenWrite<R>): boolean =>
-      untilStampMs !== undefined && untilStampMs <= timeMs;
-    if (!writes.some(isLate)) return writes;
-    this.requests.refuseWrites(writes.filter(isLate), 'touched');
-    return writes.filter((write) => !isLate(write));
+  private rejectExpiredWatches(
+    writes: readonly PendingWrite<R>[],
+    timeMs: number,
+  ): readonly PendingWrite<R>[] {
+    const hasWatchExpired = ({ watchExpiresAtMs }: PendingWrite<R>): boolean =>
+      watchExpiresAtMs !== undefined && watchExpiresAtMs <= timeMs;
+    if (!writes.some(hasWatchExpired)) return writes;
+    this.requests.rejectWrites(writes.filter(hasWatchExpired), 'touched');
+    return writes.filter((write) => !hasWatchExpired(write));
   }
 }

@@ -3,59 +3,69 @@
  * believes can waive this check. Log entries are checked once more when they are applied (slot/apply/entry-execution.ts).
  */
 
-import { bindsUnit, isOfWholeSlot, keysOfStep, type Step } from '../model/internal-commands.js';
+import {
+  coversWholeSlot,
+  type InternalCommand,
+  keysOfInternalCommand,
+  leavesTxnState,
+} from '../model/internal-commands.js';
 import { keyInState, parseRecordKey } from '../model/key-encoding.js';
-import { hasKey, isSame } from '../model/position.js';
+import { containsKey, isSameInterval } from '../model/position.js';
 import type { Argv, StateMachine } from '../model/state-machine.js';
-import type { OwnKeys } from '../state/key-ownership.js';
+import type { KeyOwnership } from '../state/key-ownership.js';
 import { isPageRow } from '../state/write-set.js';
 import type { SlotRequest } from './request.js';
 
-type Routed = Pick<SlotRequest<unknown>, 'group' | 'meant'> &
-  Partial<Pick<SlotRequest<unknown>, 'kind' | 'waits'>>;
+type RoutedRequest = Pick<SlotRequest<unknown>, 'body' | 'expectedRange'> &
+  Partial<Pick<SlotRequest<unknown>, 'kind' | 'blockingPart'>>;
 
 export function ownsRequest(
-  own: OwnKeys,
-  machine: Pick<StateMachine<unknown>, 'keys' | 'waiting'>,
-  request: Routed,
+  ownership: KeyOwnership,
+  stateMachine: Pick<StateMachine<unknown>, 'keys' | 'blocking'>,
+  request: RoutedRequest,
 ): boolean {
-  const { group, meant } = request;
-  const { all } = own;
-  const isEmptied = own.mergeTarget?.hasAll === true;
+  const { body, expectedRange } = request;
+  const { currentInterval: interval } = ownership;
+  const isMergedAway = ownership.mergeTarget?.isComplete === true;
   // The only slot of a table owns every key.
-  if (all === undefined && meant === undefined && !isEmptied) return true;
-  const isOwn = (key: Buffer): boolean => !isEmptied && (all === undefined || hasKey(all, key));
+  if (interval === undefined && expectedRange === undefined && !isMergedAway) return true;
+  const ownsKey = (key: Buffer): boolean =>
+    !isMergedAway && (interval === undefined || containsKey(interval, key));
   // A request without keys concerns the whole range, so both sides must agree on what that is.
-  const isWhole = !isEmptied && isExpectedRange(own, meant);
-  if (group.kind === 'step') {
-    const { step } = group;
+  const matchesRange = !isMergedAway && isExpectedRange(ownership, expectedRange);
+  if (body.kind === 'step') {
+    const { command } = body;
     // A slot that was merged into another is about to be removed, and a transaction's lock or commit would be lost with it.
-    if (isEmptied && bindsUnit(step)) return false;
-    return isOfWholeSlot(step) ? isWhole : keysReadBy(step).every(isOwn);
+    if (isMergedAway && leavesTxnState(command)) return false;
+    return coversWholeSlot(command) ? matchesRange : keysReadBy(command).every(ownsKey);
   }
-  return group.commands.every((argv) => {
-    const keys = keysUsedBy(argv, request, machine);
-    return keys.length > 0 ? keys.every(isOwn) : isWhole;
+  return body.commands.every((argv) => {
+    const keys = keysUsedBy(argv, request, stateMachine);
+    return keys.length > 0 ? keys.every(ownsKey) : matchesRange;
   });
 }
 
 /** Whether the slot's range is the one that the sender expects. A sender that names none expects a slot that was never split or merged. */
-export function isExpectedRange(own: OwnKeys, expected: Routed['meant']): boolean {
-  return expected === undefined ? own.interval === undefined : isSame(expected, own.all);
+export function isExpectedRange(ownership: KeyOwnership, expected: RoutedRequest['expectedRange']): boolean {
+  return expected === undefined
+    ? ownership.interval === undefined
+    : isSameInterval(expected, ownership.currentInterval);
 }
 
-function keysReadBy(step: Step): readonly Buffer[] {
-  if (step.kind !== 'readRows') return keysOfStep(step);
+function keysReadBy(command: InternalCommand): readonly Buffer[] {
+  if (command.kind !== 'readRows') return keysOfInternalCommand(command);
   // Pages are read only for keys whose records were read before.
-  return step.rows.filter((row) => !isPageRow(row)).map((row) => parseRecordKey(keyInState(0, row)).key);
+  return command.rows.filter((row) => !isPageRow(row)).map((row) => parseRecordKey(keyInState(0, row)).key);
 }
 
 /** A blocked client that only waits reads just the keys that it waits for. The destination of its BLMOVE may belong to another slot. */
 function keysUsedBy(
   argv: Argv,
-  { kind, waits }: Routed,
-  machine: Pick<StateMachine<unknown>, 'keys' | 'waiting'>,
+  { kind, blockingPart }: RoutedRequest,
+  stateMachine: Pick<StateMachine<unknown>, 'keys' | 'blocking'>,
 ): readonly Buffer[] {
-  const onlyWaits = waits !== undefined && kind === 'read';
-  return onlyWaits && machine.waiting !== undefined ? machine.waiting.wanted(argv).keys : machine.keys(argv);
+  const isOnlyWaiting = blockingPart !== undefined && kind === 'read';
+  return isOnlyWaiting && stateMachine.blocking !== undefined
+    ? stateMachine.blocking.targetOf(argv).keys
+    : stateMachine.keys(argv);
 }

@@ -7,29 +7,29 @@
  * led all the while.
  */
 import { type Random, seededRandom } from '../../runtime/random.js';
-import type { EntryRun } from '../apply/entry-execution.js';
-import type { CommandGroup, Group } from '../model/request-body.js';
-import { NeedsLog, PageFault, type PageNeed, type ReadContext, type ScriptUser } from '../model/txn.js';
-import { TrialTxn } from '../state/read-only-txn.js';
-import { RangeCache, type RunRanges } from '../state/scan/scan-index-loader.js';
+import type { EntryExecution } from '../apply/entry-execution.js';
+import type { CommandBatch, RequestBody } from '../model/request-body.js';
+import { PageFault, type PageNeed, type ReadContext, type ScriptUser, WriteAttempted } from '../model/txn.js';
+import { ReadOnlyTxn } from '../state/read-only-txn.js';
+import { LoadProgress, type ReadonlyLoadProgress } from '../state/scan/scan-index-loader.js';
 import { ReadView } from '../state/view.js';
 import type { LockQueue } from './lock-queue.js';
-import type { TakenRead, TakenWrite } from './pending-request.js';
-import type { Requests } from './request-tracker.js';
+import type { PendingRead, PendingWrite } from './pending-request.js';
+import type { RequestTracker } from './request-tracker.js';
 import type { ServedSlot } from './served-slot.js';
 
-const NO_RANGES: RunRanges = new RangeCache();
+const NO_PROGRESS: ReadonlyLoadProgress = new LoadProgress();
 /** Raft doesn't see reads that are answered at once, so they wake its group explicitly, at most once in this time. */
-const IN_USE_MS = 100;
+const KEEP_AWAKE_INTERVAL_MS = 100;
 
 export class Reads<R> {
-  private saidInUseAtMs = Number.NEGATIVE_INFINITY;
+  private keptAwakeAtMs = Number.NEGATIVE_INFINITY;
   /** True from when slot time went back until the reads that waited for a later stamp have been released. */
-  private hasGoneBack = false;
+  private hasSteppedBack = false;
 
   constructor(
     private readonly slot: ServedSlot<R>,
-    private readonly requests: Requests<R>,
+    private readonly requests: RequestTracker<R>,
     private readonly lockQueue: LockQueue<R>,
   ) {}
 
@@ -37,66 +37,78 @@ export class Reads<R> {
    * Answers a read at once, under the lease. The caller has checked that the session has nothing under way here, and that all committed
    * entries are applied. undefined if the read must wait: then nothing has happened, and the caller has to queue it.
    */
-  now(group: Group): readonly R[] | undefined {
-    const nowMs = this.slot.clock.latelyMs();
+  tryNow(body: RequestBody): readonly R[] | undefined {
+    const nowMs = this.slot.clock.coarseNowMs();
     try {
-      const replies = this.repliesTo(group, nowMs, NO_RANGES, { seed: undefined });
-      return this.stillLeads(nowMs) ? replies : undefined;
-    } catch (thrown) {
-      return lacking(thrown);
+      const replies = this.execute(body, nowMs, NO_PROGRESS, { seed: undefined });
+      return this.confirmLease(nowMs) ? replies : undefined;
+    } catch (error) {
+      return ignorePageFault(error);
     }
   }
 
   /** Like `now`, for a write of one command that may turn out to change nothing. Throws NeedsLog if it would change something. */
-  tried({ commands, users }: CommandGroup): readonly R[] | undefined {
+  tryAsRead({ commands, users }: CommandBatch): readonly R[] | undefined {
     const nowMs = this.slot.clock.nowMs();
     try {
-      const txn = new TrialTxn(this.slot.state, nowMs, NO_RANGES, this.slot.clock.lastStampMs);
-      const { random } = new ReadRules(this.slot.env.random, { seed: undefined }, nowMs, 0, undefined);
-      const context = { nowMs, random, index: 0, rules: this.slot.peers.featureLevel(), user: users?.[0] };
-      const { reply } = this.slot.machine.apply(txn, commands[0]!, context);
-      return this.stillLeads(nowMs) ? [reply] : undefined;
-    } catch (thrown) {
-      return lacking(thrown);
+      const txn = new ReadOnlyTxn(this.slot.state, nowMs, NO_PROGRESS, this.slot.clock.lastStampMs);
+      const { random } = new CommandReadContext(
+        this.slot.env.random,
+        { seed: undefined },
+        nowMs,
+        0,
+        undefined,
+      );
+      const context = {
+        nowMs,
+        random,
+        index: 0,
+        featureLevel: this.slot.peers.featureLevel(),
+        user: users?.[0],
+      };
+      const { reply } = this.slot.stateMachine.apply(txn, commands[0]!, context);
+      return this.confirmLease(nowMs) ? [reply] : undefined;
+    } catch (error) {
+      return ignorePageFault(error);
     }
   }
 
   /** Checks the lease after a read has run, not before: the process may have been paused in between. */
-  private stillLeads(nowMs: number): boolean {
+  private confirmLease(nowMs: number): boolean {
     if (!this.leaseHolds()) return false;
-    this.sayInUse(nowMs);
+    this.keepGroupAwake(nowMs);
     return true;
   }
 
   /** Whether the lease holds by the clock as it is now. */
   private leaseHolds(): boolean {
-    return this.slot.raft.leaseHolds(this.slot.env.monotonicMs());
+    return this.slot.raft.hasValidLease(this.slot.env.monotonicMs());
   }
 
-  private sayInUse(nowMs: number): void {
-    if (Math.abs(nowMs - this.saidInUseAtMs) < IN_USE_MS) return;
-    this.saidInUseAtMs = nowMs;
-    this.slot.wakeGroup();
+  private keepGroupAwake(nowMs: number): void {
+    if (Math.abs(nowMs - this.keptAwakeAtMs) < KEEP_AWAKE_INTERVAL_MS) return;
+    this.keptAwakeAtMs = nowMs;
+    this.slot.unquiesce();
   }
 
   /** Called when slot time went back: a stamp that a read waits for may now be hours away. */
-  clockWentBack(): void {
-    this.hasGoneBack = true;
+  onClockStepBack(): void {
+    this.hasSteppedBack = true;
   }
 
   /** Runs the reads that may run on a state applied up to `appliedIndex`, until the turn of the event loop is used up. */
   serve(appliedIndex: number): void {
-    const stampMs = this.hasGoneBack ? Number.POSITIVE_INFINITY : this.slot.clock.lastStampMs;
-    this.hasGoneBack = false;
+    const stampMs = this.hasSteppedBack ? Number.POSITIVE_INFINITY : this.slot.clock.lastStampMs;
+    this.hasSteppedBack = false;
     const runnable = this.requests.takeRunnable(appliedIndex, stampMs);
     for (const read of runnable) read.untilStampMs = 0;
     let at = 0;
     while (at < runnable.length) {
       this.run(runnable[at++]!);
-      if (at < runnable.length && this.slot.isTurnSpent()) break;
+      if (at < runnable.length && this.slot.shouldYield()) break;
     }
     if (at === runnable.length) return;
-    this.requests.putBackReads(runnable.slice(at));
+    this.requests.requeueReads(runnable.slice(at));
     this.slot.wakeLast();
   }
 
@@ -110,128 +122,131 @@ export class Reads<R> {
    *
    * Throws PageFault if memory lacks something: the entry then waits for the load, and this is called again.
    */
-  runBefore(write: TakenWrite<R>, run: EntryRun<R>, isCommitted: boolean): void {
-    for (const read of write.lane.openBefore(write)) this.runAtItsPlace(read, run, isCommitted);
+  runBeforeWrite(write: PendingWrite<R>, execution: EntryExecution<R>, isCommitted: boolean): void {
+    for (const read of write.sessionOrder.pendingReadsBefore(write))
+      this.runAtLogPosition(read, execution, isCommitted);
   }
 
-  private runAtItsPlace(read: TakenRead<R>, run: EntryRun<R>, isCommitted: boolean): void {
-    const { timeMs } = run.entry;
-    if (this.slot.loader.bytesFor(run) > this.slot.settings.readBytesMax) return this.refuse(read);
-    if (this.lockQueue.isLate(read.request)) return this.askAnew(read);
-    const replies = this.repliesTo(read.request.group, timeMs, run.ranges, read, timeMs);
+  private runAtLogPosition(read: PendingRead<R>, execution: EntryExecution<R>, isCommitted: boolean): void {
+    const { timeMs } = execution.entry;
+    if (this.slot.loader.bytesLoadedFor(execution) > this.slot.settings.readBytesMax)
+      return this.rejectTooLarge(read);
+    if (this.lockQueue.blocksAdmittedRead(read.request)) return this.rejectForRetry(read);
+    const replies = this.execute(read.request.body, timeMs, execution.progress, read, timeMs);
     const isFresh = isCommitted || this.leaseHolds();
     this.requests.settleRead(
       read,
-      isFresh ? { kind: 'done', replies } : { kind: 'refused', why: 'notLeader' },
+      isFresh ? { kind: 'done', replies } : { kind: 'refused', reason: 'notLeader' },
     );
   }
 
-  private run(read: TakenRead<R>): void {
-    if (read.seen !== undefined) return this.requests.settleRead(read, { kind: 'done', replies: read.seen });
-    if (this.lockQueue.isLate(read.request)) return this.askAnew(read);
+  private run(read: PendingRead<R>): void {
+    if (read.unconfirmedReplies !== undefined)
+      return this.requests.settleRead(read, { kind: 'done', replies: read.unconfirmedReplies });
+    if (this.lockQueue.blocksAdmittedRead(read.request)) return this.rejectForRetry(read);
     read.nowMs = Math.min(read.nowMs ?? Number.POSITIVE_INFINITY, this.slot.clock.nowMs());
     try {
-      const replies = this.repliesTo(read.request.group, read.nowMs, read.ranges ?? NO_RANGES, read);
-      if (read.leased && !this.leaseHolds()) this.confirm(read, replies);
+      const replies = this.execute(read.request.body, read.nowMs, read.progress ?? NO_PROGRESS, read);
+      if (read.leased && !this.leaseHolds()) this.confirmLeadership(read, replies);
       else this.requests.settleRead(read, { kind: 'done', replies });
-    } catch (thrown) {
-      if (!(thrown instanceof PageFault)) throw thrown;
-      this.faulted(read, thrown.needs);
+    } catch (error) {
+      if (!(error instanceof PageFault)) throw error;
+      this.onPageFault(read, error.needs);
     }
   }
 
-  /** Throws PageFault if memory lacks something. `seeded` keeps the random seed for further runs. */
-  private repliesTo(
-    group: Group,
+  /** Throws PageFault if memory lacks something. `seedHolder` keeps the random seed for further runs. */
+  private execute(
+    body: RequestBody,
     nowMs: number,
-    ranges: RunRanges,
-    seeded: Pick<TakenRead<R>, 'seed'>,
-    stampedMs = this.slot.clock.lastStampMs,
+    progress: ReadonlyLoadProgress,
+    seedHolder: Pick<PendingRead<R>, 'seed'>,
+    lastStampMs = this.slot.clock.lastStampMs,
   ): readonly R[] {
-    const view = new ReadView(this.slot.state, nowMs, ranges, stampedMs);
+    const view = new ReadView(this.slot.state, nowMs, progress, lastStampMs);
     const replies: R[] = [];
-    if (group.kind === 'step') replies.push(this.slot.machine.readStep(view, group.step));
+    if (body.kind === 'step') replies.push(this.slot.stateMachine.readInternal(view, body.command));
     else
-      for (const argv of group.commands) {
+      for (const argv of body.commands) {
         const at = replies.length;
-        const rules = new ReadRules(
+        const context = new CommandReadContext(
           this.slot.env.random,
-          seeded,
+          seedHolder,
           nowMs,
           at,
-          group.users?.[at],
-          group.kind === 'lone',
+          body.users?.[at],
+          body.kind === 'lone',
         );
-        replies.push(this.slot.machine.read(view, argv, rules));
+        replies.push(this.slot.stateMachine.read(view, argv, context));
       }
-    const { figures } = this.slot.shared;
-    figures.keysFound += view.found;
-    figures.keysMissed += view.missed;
+    const { stats } = this.slot.shared;
+    stats.keysFound += view.hits;
+    stats.keysMissed += view.misses;
     return replies;
   }
 
   /** Refuses the read with `notLeader`, so that it is routed again from the start. */
-  private askAnew(read: TakenRead<R>): void {
-    this.requests.settleRead(read, { kind: 'refused', why: 'notLeader' });
+  private rejectForRetry(read: PendingRead<R>): void {
+    this.requests.settleRead(read, { kind: 'refused', reason: 'notLeader' });
   }
 
-  private confirm(read: TakenRead<R>, seen: readonly R[]): void {
-    read.seen = seen;
-    this.requests.askAgain(read);
+  private confirmLeadership(read: PendingRead<R>, replies: readonly R[]): void {
+    read.unconfirmedReplies = replies;
+    this.requests.renewReadIndex(read);
     this.slot.wake();
   }
 
-  private faulted(read: TakenRead<R>, needs: readonly PageNeed[]): void {
+  private onPageFault(read: PendingRead<R>, needs: readonly PageNeed[]): void {
     for (const need of needs) {
       if (need.kind !== 'clock') continue;
-      if (!this.slot.serving.dueKeys.wantClock())
-        return this.requests.settleRead(read, { kind: 'refused', why: 'notLeader' });
+      if (!this.slot.serving.activeExpiry.requestClockEntry())
+        return this.requests.settleRead(read, { kind: 'refused', reason: 'notLeader' });
       read.untilStampMs = need.untilMs;
       // A count of keys may have its stamp already, and must not run again before more keys are removed.
       read.index = this.slot.applier.index + 1;
-      this.requests.runAgain(read);
+      this.requests.retryRead(read);
       return;
     }
-    this.requests.loading(read);
-    read.ranges ??= new RangeCache();
-    void this.slot.loader.loadInTurn(needs, read.ranges, read).then(() => {
+    this.requests.markLoading(read);
+    read.progress ??= new LoadProgress();
+    void this.slot.loader.loadThrottled(needs, read.progress, read).then(() => {
       // The read was answered while it waited for the load, so only this call can release what was loaded for it.
-      if (read.state === 'answered') return this.slot.loader.ended(read);
+      if (read.state === 'answered') return this.slot.loader.release(read);
       // A finished load is progress: it postpones time-outs, though no request is answered yet.
-      this.requests.madeProgress();
-      if (this.slot.loader.bytesFor(read) > this.slot.settings.readBytesMax) this.refuse(read);
-      else this.requests.runAgain(read);
+      this.requests.recordProgress();
+      if (this.slot.loader.bytesLoadedFor(read) > this.slot.settings.readBytesMax) this.rejectTooLarge(read);
+      else this.requests.retryRead(read);
       this.slot.wake();
     });
   }
 
   /** Refuses a read whose reply would be too large to send, and costly to hold in memory. */
-  private refuse(read: TakenRead<R>): void {
-    this.slot.shared.figures.readsRefused++;
-    this.requests.settleRead(read, { kind: 'refused', why: 'replyTooLarge' });
+  private rejectTooLarge(read: PendingRead<R>): void {
+    this.slot.shared.stats.readsRejected++;
+    this.requests.settleRead(read, { kind: 'refused', reason: 'replyTooLarge' });
   }
 }
 
 /** Swallows the page fault of a read that was tried at once, and rethrows anything else. */
-function lacking(thrown: unknown): undefined {
-  if (!(thrown instanceof PageFault) || thrown instanceof NeedsLog) throw thrown;
+function ignorePageFault(error: unknown): undefined {
+  if (!(error instanceof PageFault) || error instanceof WriteAttempted) throw error;
 }
 
-class ReadRules implements ReadContext {
-  private dice: Random | undefined;
+class CommandReadContext implements ReadContext {
+  private rng: Random | undefined;
 
   constructor(
     private readonly seeds: Random,
-    private readonly read: Pick<TakenRead<unknown>, 'seed'>,
+    private readonly read: Pick<PendingRead<unknown>, 'seed'>,
     readonly nowMs: number,
     private readonly position: number,
     readonly user: ScriptUser | undefined,
-    readonly isAlone = false,
+    readonly isStandalone = false,
   ) {}
 
   get random(): Random {
     this.read.seed ??= this.seeds.u32();
-    this.dice ??= seededRandom(this.read.seed, this.position);
-    return this.dice;
+    this.rng ??= seededRandom(this.read.seed, this.position);
+    return this.rng;
   }
 }

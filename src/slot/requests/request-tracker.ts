@@ -8,35 +8,41 @@
  */
 import { invariant } from '../../util/assert.js';
 import { ChurnMap } from '../../util/churn-map.js';
-import type { LogPlace } from '../apply/applier.js';
-import type { Group } from '../model/request-body.js';
-import { type Lane, Lanes, type Taken, type TakenRead, type TakenWrite } from './pending-request.js';
-import type { Outcome, RefusalReason, SlotRequest } from './request.js';
+import type { LogPosition } from '../apply/applier.js';
+import type { RequestBody } from '../model/request-body.js';
+import {
+  type PendingRead,
+  type PendingRequest,
+  type PendingWrite,
+  type SessionOrder,
+  SessionOrders,
+} from './pending-request.js';
+import type { Outcome, RejectionReason, SlotRequest } from './request.js';
 import type { ServedSlot } from './served-slot.js';
 import { StallTimeout } from './stall-timeout.js';
 
 /** The two events here that let other requests go on (admission.ts). */
-export interface RequestsListener<R> {
+export interface RequestTrackerListener<R> {
   /** The writes are appended to the log. Every request admitted from now on follows them. */
-  logged(writes: readonly TakenWrite<R>[]): void;
+  onLogged(writes: readonly PendingWrite<R>[]): void;
   /** Called when a read is answered while its lane holds requests back. */
-  readAnswered(lane: Lane<R>): void;
+  onReadCompleted(sessionOrder: SessionOrder<R>): void;
 }
 
 /** Writes that stand in one entry of this leader. */
-interface LoggedEntry<R> extends LogPlace {
-  readonly writes: readonly TakenWrite<R>[];
+interface LoggedEntry<R> extends LogPosition {
+  readonly writes: readonly PendingWrite<R>[];
 }
 
-export class Requests<R> {
-  readonly lanes = new Lanes<R>();
-  private queued: TakenWrite<R>[] = [];
-  /** In the order of the log. Entries come and go at its ends, and a map would burden the garbage collector (see `Lanes`). */
+export class RequestTracker<R> {
+  readonly sessionOrders = new SessionOrders<R>();
+  private queued: PendingWrite<R>[] = [];
+  /** In the order of the log. Entries come and go at its ends, and a map would burden the garbage collector (see `SessionOrders`). */
   private readonly logged: LoggedEntry<R>[] = [];
-  private asking: TakenRead<R>[] = [];
+  private needsReadIndex: PendingRead<R>[] = [];
   /** The reads of each read-index round in flight, by the round's context. */
-  private readonly asked = new ChurnMap<number, TakenRead<R>[]>();
-  private ready: TakenRead<R>[] = [];
+  private readonly awaitingReadIndex = new ChurnMap<number, PendingRead<R>[]>();
+  private ready: PendingRead<R>[] = [];
   /** Number of requests here, those that lanes hold back included. */
   outstanding = 0;
   /** `expire` has nothing to do before this time. */
@@ -45,37 +51,37 @@ export class Requests<R> {
 
   constructor(
     private readonly slot: ServedSlot<R>,
-    private readonly admission: RequestsListener<R>,
+    private readonly admission: RequestTrackerListener<R>,
   ) {
     this.timeout = new StallTimeout(() => slot.env.monotonicMs(), slot.settings.requestTimeoutMs);
   }
 
   /** Counts a request in, and gives it its session's lane. */
-  take(taken: Taken<R>): Lane<R> {
+  track(pending: PendingRequest<R>): SessionOrder<R> {
     this.outstanding++;
-    taken.lane = this.lanes.of(taken.request.session);
-    return taken.lane;
+    pending.sessionOrder = this.sessionOrders.getOrCreate(pending.request.session);
+    return pending.sessionOrder;
   }
 
   /** Stops counting held requests that go back to the lock queue. */
-  giveBack(held: readonly Taken<R>[]): void {
+  untrack(held: readonly PendingRequest<R>[]): void {
     this.outstanding -= held.length;
   }
 
   /** Answers a request that was counted in. */
-  answer(taken: Taken<R>, outcome: Outcome<R>): void {
-    if (taken.state === 'answered') return;
+  complete(pending: PendingRequest<R>, outcome: Outcome<R>): void {
+    if (pending.state === 'answered') return;
     if (this.outstanding === 0)
-      invariant(false, 'a request is answered that was not counted', { state: taken.state });
+      invariant(false, 'a request is answered that was not counted', { state: pending.state });
     this.outstanding--;
-    taken.answer(outcome);
+    pending.complete(outcome);
   }
 
   // The way of a write.
 
-  queueWrite(write: TakenWrite<R>): void {
-    write.moveTo('queued');
-    write.writesBefore = write.lane.writesTaken++;
+  queueWrite(write: PendingWrite<R>): void {
+    write.transitionTo('queued');
+    write.writesBefore = write.sessionOrder.writesQueued++;
     this.queued.push(write);
   }
 
@@ -88,50 +94,50 @@ export class Requests<R> {
   }
 
   /** Takes writes off the head of the queue, for one entry; `fits` says when it is full. */
-  takeQueued(fits: (request: SlotRequest<R>) => boolean): TakenWrite<R>[] {
+  takeQueued(fits: (request: SlotRequest<R>) => boolean): PendingWrite<R>[] {
     let count = 0;
     while (count < this.queued.length && fits(this.queued[count]!.request)) count++;
     return this.queued.splice(0, count);
   }
 
   /** Puts back writes from `takeQueued` that could not be appended now. */
-  putBack(writes: readonly TakenWrite<R>[]): void {
+  requeueWrites(writes: readonly PendingWrite<R>[]): void {
     this.queued = [...writes, ...this.queued];
   }
 
-  refuseWrites(writes: readonly TakenWrite<R>[], why: RefusalReason): void {
-    for (const write of writes) this.settleWrite(write, { kind: 'refused', why });
+  rejectWrites(writes: readonly PendingWrite<R>[], reason: RejectionReason): void {
+    for (const write of writes) this.settleWrite(write, { kind: 'refused', reason });
   }
 
-  appended(index: number, term: number, writes: readonly TakenWrite<R>[]): void {
-    for (const write of writes) write.moveTo('logged');
+  onAppended(index: number, term: number, writes: readonly PendingWrite<R>[]): void {
+    for (const write of writes) write.transitionTo('logged');
     // An entry of an earlier term at this index was cut off this log, but may survive on other members.
     const replaced = this.takeLogged(index);
-    if (replaced !== undefined) this.giveUp(replaced);
+    if (replaced !== undefined) this.completeAsUnknown(replaced);
     // Entries with higher indexes stay until their indexes are appended again, or applied.
     const before = this.logged.findLastIndex((entry) => entry.index < index);
     this.logged.splice(before + 1, 0, { index, term, writes });
-    this.admission.logged(writes);
+    this.admission.onLogged(writes);
   }
 
   /** The writes of an entry that this replica proposed, one for each of its groups; undefined for another leader's entry. */
-  writesOf({ index, term }: LogPlace): readonly TakenWrite<R>[] | undefined {
-    const entry = this.logged.find((one) => one.index === index);
+  writesOf({ index, term }: LogPosition): readonly PendingWrite<R>[] | undefined {
+    const entry = this.logged.find((candidate) => candidate.index === index);
     return entry?.term === term ? entry.writes : undefined;
   }
 
   /** What the writes that are logged or queued will do, in their order. */
-  unapplied(): readonly Group[] {
+  unapplied(): readonly RequestBody[] {
     const logged = this.logged.flatMap(({ writes }) => writes);
-    return [...logged, ...this.queued].map(({ request }) => request.group);
+    return [...logged, ...this.queued].map(({ request }) => request.body);
   }
 
   /** Called when an entry is applied. The writes at its index get the replies, or `unknown` if they were appended in another term. */
-  applied(index: number, term: number, replies: readonly (readonly R[])[]): void {
-    this.madeProgress();
+  onApplied(index: number, term: number, replies: readonly (readonly R[])[]): void {
+    this.recordProgress();
     const entry = this.takeLogged(index);
     if (entry === undefined) return;
-    const at = { index, term };
+    const logPosition = { index, term };
     if (entry.term === term && replies.length < entry.writes.length)
       invariant(false, 'an entry has fewer replies than writes', {
         index,
@@ -140,15 +146,15 @@ export class Requests<R> {
       });
     entry.writes.forEach((write, i) => {
       const outcome: Outcome<R> =
-        entry.term === term ? { kind: 'done', replies: replies[i]!, at } : { kind: 'unknown' };
+        entry.term === term ? { kind: 'done', replies: replies[i]!, logPosition } : { kind: 'unknown' };
       this.settleWrite(write, outcome);
     });
   }
 
   /** Called when a snapshot has replaced the entries up to `index`: the outcome of their writes is unknown. */
-  passed(index: number): void {
+  abandonUpTo(index: number): void {
     const count = this.logged.findLastIndex((entry) => entry.index <= index) + 1;
-    for (const entry of this.logged.splice(0, count)) this.giveUp(entry);
+    for (const entry of this.logged.splice(0, count)) this.completeAsUnknown(entry);
   }
 
   private takeLogged(index: number): LoggedEntry<R> | undefined {
@@ -158,57 +164,59 @@ export class Requests<R> {
     return at < 0 ? undefined : logged.splice(at, 1)[0];
   }
 
-  private giveUp({ writes }: LoggedEntry<R>): void {
+  private completeAsUnknown({ writes }: LoggedEntry<R>): void {
     for (const write of writes) this.settleWrite(write, { kind: 'unknown' });
   }
 
   /** Ends a write, which its deadline may have answered before. The reads that were parked behind it may run. */
-  private settleWrite(write: TakenWrite<R>, outcome: Outcome<R>): void {
-    const { lane } = write;
-    if (++lane.writesSettled > lane.writesTaken)
-      invariant(false, 'a write is settled twice', { writesTaken: lane.writesTaken });
-    this.answer(write, outcome);
-    if (lane.readsOut === 0) return;
-    for (const read of lane.openReads()) {
-      if (read.writesBefore > lane.writesSettled) return;
-      if (read.state === 'parked') this.makeReady(read);
+  private settleWrite(write: PendingWrite<R>, outcome: Outcome<R>): void {
+    const { sessionOrder } = write;
+    if (++sessionOrder.writesSettled > sessionOrder.writesQueued)
+      invariant(false, 'a write is settled twice', { writesTaken: sessionOrder.writesQueued });
+    this.complete(write, outcome);
+    if (sessionOrder.pendingReadCount === 0) return;
+    for (const read of sessionOrder.pendingReads()) {
+      if (read.writesBefore > sessionOrder.writesSettled) return;
+      if (read.state === 'parked') this.markReady(read);
     }
   }
 
   // The way of a read.
 
-  queueRead(read: TakenRead<R>, isBarrier: boolean): void {
-    read.writesBefore = read.lane.writesTaken;
-    read.lane.addRead(read);
-    if (isBarrier) this.makeBarrier(read);
-    this.ask(read);
+  queueRead(read: PendingRead<R>, isBarrier: boolean): void {
+    read.writesBefore = read.sessionOrder.writesQueued;
+    read.sessionOrder.addRead(read);
+    if (isBarrier) this.markAsBarrier(read);
+    this.queueForReadIndex(read);
   }
 
   /** Whether reads wait for a round, and another round may begin. */
   get wantsReadIndex(): boolean {
-    return this.asking.length > 0 && this.asked.size < this.slot.settings.readRoundsMax;
+    return this.needsReadIndex.length > 0 && this.awaitingReadIndex.size < this.slot.settings.readRoundsMax;
   }
 
   /** Assigns all reads that arrived since the last read-index round to the round `context`. */
-  askFor(context: number): void {
-    invariant(this.asked.get(context) === undefined, 'a read-index round begins twice', { context });
-    const reads = this.asking.filter(isOpen);
-    for (const read of reads) read.moveTo('asked');
-    this.asked.set(context, reads);
-    this.asking = [];
+  startReadIndexRound(context: number): void {
+    invariant(this.awaitingReadIndex.get(context) === undefined, 'a read-index round begins twice', {
+      context,
+    });
+    const reads = this.needsReadIndex.filter(isPending);
+    for (const read of reads) read.transitionTo('asked');
+    this.awaitingReadIndex.set(context, reads);
+    this.needsReadIndex = [];
   }
 
-  readIndexKnown(context: number, index: number, leased: boolean): void {
-    for (const read of this.takeAsked(context)) {
+  onReadIndex(context: number, index: number, leased: boolean): void {
+    for (const read of this.takeRoundReads(context)) {
       read.index = index;
       read.leased = leased;
-      if (read.lane.writesSettled < read.writesBefore) read.moveTo('parked');
-      else this.makeReady(read);
+      if (read.sessionOrder.writesSettled < read.writesBefore) read.transitionTo('parked');
+      else this.markReady(read);
     }
   }
 
-  readIndexRefused(context: number): void {
-    for (const read of this.takeAsked(context)) this.settleRead(read, NOT_LEADER);
+  onReadIndexRejected(context: number): void {
+    for (const read of this.takeRoundReads(context)) this.settleRead(read, NOT_LEADER);
   }
 
   get hasReadyReads(): boolean {
@@ -216,148 +224,155 @@ export class Requests<R> {
   }
 
   /** Removes and returns the reads that may run on a state applied up to `applied`, whose newest stamp is `stampMs`. */
-  takeRunnable(applied: number, stampMs: number): TakenRead<R>[] {
-    const runnable: TakenRead<R>[] = [];
-    const later: TakenRead<R>[] = [];
+  takeRunnable(appliedIndex: number, stampMs: number): PendingRead<R>[] {
+    const runnable: PendingRead<R>[] = [];
+    const later: PendingRead<R>[] = [];
     for (const read of this.ready)
-      if (isOpen(read)) (read.index <= applied && read.untilStampMs <= stampMs ? runnable : later).push(read);
+      if (isPending(read))
+        (read.index <= appliedIndex && read.untilStampMs <= stampMs ? runnable : later).push(read);
     this.ready = later;
     return runnable;
   }
 
   /** Puts back reads that `takeRunnable` took: they come first the next time. */
-  putBackReads(reads: readonly TakenRead<R>[]): void {
+  requeueReads(reads: readonly PendingRead<R>[]): void {
     this.ready = [...reads, ...this.ready];
   }
 
   /** Makes a read that waits for the disk a barrier: otherwise the entry of the session's next write would wait for it, and the whole slot, too. */
-  loading(read: TakenRead<R>): void {
-    if (!isOpen(read)) return;
-    read.moveTo('loading');
-    if (!read.isBarrier) this.makeBarrier(read);
+  markLoading(read: PendingRead<R>): void {
+    if (!isPending(read)) return;
+    read.transitionTo('loading');
+    if (!read.isBarrier) this.markAsBarrier(read);
   }
 
   /** Queues a read that could not finish for another run. */
-  runAgain(read: TakenRead<R>): void {
-    if (this.mayWaitAgain(read)) this.makeReady(read);
+  retryRead(read: PendingRead<R>): void {
+    if (this.mayWaitAgain(read)) this.markReady(read);
   }
 
   /** Queues a read for a new read index, because the lease under which it got the first has ended. */
-  askAgain(read: TakenRead<R>): void {
-    if (this.mayWaitAgain(read)) this.ask(read);
+  renewReadIndex(read: PendingRead<R>): void {
+    if (this.mayWaitAgain(read)) this.queueForReadIndex(read);
   }
 
-  settleRead(read: TakenRead<R>, outcome: Outcome<R>): void {
-    if (!isOpen(read)) return;
-    if (outcome.kind === 'done') this.madeProgress();
-    const { lane } = read;
-    lane.readsOut--;
-    if (read.isBarrier) lane.barriers--;
-    if (lane.barriers < 0 || lane.barriers > lane.readsOut)
+  settleRead(read: PendingRead<R>, outcome: Outcome<R>): void {
+    if (!isPending(read)) return;
+    if (outcome.kind === 'done') this.recordProgress();
+    const { sessionOrder } = read;
+    sessionOrder.pendingReadCount--;
+    if (read.isBarrier) sessionOrder.barriers--;
+    if (sessionOrder.barriers < 0 || sessionOrder.barriers > sessionOrder.pendingReadCount)
       invariant(false, 'a lane has miscounted its reads', {
-        barriers: lane.barriers,
-        readsOut: lane.readsOut,
+        barriers: sessionOrder.barriers,
+        readsOut: sessionOrder.pendingReadCount,
       });
-    if (read.ranges !== undefined) this.slot.loader.ended(read);
-    this.answer(read, outcome);
-    if (lane.held.length > 0) this.admission.readAnswered(lane);
+    if (read.progress !== undefined) this.slot.loader.release(read);
+    this.complete(read, outcome);
+    if (sessionOrder.held.length > 0) this.admission.onReadCompleted(sessionOrder);
   }
 
-  private makeBarrier(read: TakenRead<R>): void {
+  private markAsBarrier(read: PendingRead<R>): void {
     read.isBarrier = true;
-    read.lane.barriers++;
+    read.sessionOrder.barriers++;
   }
 
-  private ask(read: TakenRead<R>): void {
-    read.moveTo('asking');
-    this.asking.push(read);
+  private queueForReadIndex(read: PendingRead<R>): void {
+    read.transitionTo('asking');
+    this.needsReadIndex.push(read);
   }
 
   /** Removes and returns the unanswered reads of a round that has succeeded or failed. */
-  private takeAsked(context: number): readonly TakenRead<R>[] {
-    const reads = this.asked.get(context) ?? [];
-    this.asked.delete(context);
-    return reads.filter(isOpen);
+  private takeRoundReads(context: number): readonly PendingRead<R>[] {
+    const reads = this.awaitingReadIndex.get(context) ?? [];
+    this.awaitingReadIndex.delete(context);
+    return reads.filter(isPending);
   }
 
-  private makeReady(read: TakenRead<R>): void {
-    const { writesBefore, lane } = read;
-    if (lane.writesSettled < writesBefore)
-      invariant(false, "a read passes its session's write", { writesBefore, settled: lane.writesSettled });
-    read.moveTo('ready');
+  private markReady(read: PendingRead<R>): void {
+    const { writesBefore, sessionOrder } = read;
+    if (sessionOrder.writesSettled < writesBefore)
+      invariant(false, "a read passes its session's write", {
+        writesBefore,
+        settled: sessionOrder.writesSettled,
+      });
+    read.transitionTo('ready');
     this.ready.push(read);
   }
 
   /** False for a read that is answered, also by this call: a closed slot gets no more turns. */
-  private mayWaitAgain(read: TakenRead<R>): boolean {
-    if (!isOpen(read)) return false;
-    this.watchDeadline(read);
+  private mayWaitAgain(read: PendingRead<R>): boolean {
+    if (!isPending(read)) return false;
+    this.trackDeadline(read);
     if (this.slot.isClosed) this.settleRead(read, NOT_LEADER);
-    return isOpen(read);
+    return isPending(read);
   }
 
   // Time-outs and refusals, for reads and writes alike.
 
   /** Makes `expire` run by the deadline of a request that is being queued. */
-  watchDeadline({ request }: Taken<R>): void {
+  trackDeadline({ request }: PendingRequest<R>): void {
     this.nextDeadlineMs = Math.min(this.nextDeadlineMs, request.deadlineMs);
   }
 
   /** Postpones time-outs. Skipped while no request waits, as is usual on a follower. */
-  madeProgress(): void {
-    if (this.outstanding > 0) this.timeout.moved();
+  recordProgress(): void {
+    if (this.outstanding > 0) this.timeout.recordProgress();
   }
 
   /** Answers requests past their deadline with what is known of them. A read that is loading is left to the end of its load. */
   expire(nowMs: number): void {
     if (nowMs < this.nextDeadlineMs) return;
     this.nextDeadlineMs = Number.POSITIVE_INFINITY;
-    const isLate = ({ request }: Taken<R>): boolean => {
-      const limitMs = this.timeout.limitMs(request.deadlineMs);
+    const isTimedOut = ({ request }: PendingRequest<R>): boolean => {
+      const limitMs = this.timeout.effectiveDeadlineMs(request.deadlineMs);
       if (limitMs > nowMs) this.nextDeadlineMs = Math.min(this.nextDeadlineMs, limitMs);
       return limitMs <= nowMs;
     };
-    const lateWrites = this.queued.filter(isLate);
-    this.queued = this.queued.filter((write) => !isLate(write));
-    this.refuseWrites(lateWrites, 'timeout');
+    const timedOutWrites = this.queued.filter(isTimedOut);
+    this.queued = this.queued.filter((write) => !isTimedOut(write));
+    this.rejectWrites(timedOutWrites, 'timeout');
     for (const { writes } of this.logged)
-      for (const write of writes) if (isLate(write)) this.answer(write, { kind: 'unknown' });
-    const lateReads = this.waitingReads().filter(isLate);
-    for (const read of lateReads) this.settleRead(read, { kind: 'refused', why: 'timeout' });
+      for (const write of writes) if (isTimedOut(write)) this.complete(write, { kind: 'unknown' });
+    const timedOutReads = this.waitingReads().filter(isTimedOut);
+    for (const read of timedOutReads) this.settleRead(read, { kind: 'refused', reason: 'timeout' });
   }
 
   /** Refuses all requests that are not in the log, as when leadership is lost. Logged writes stay until the log or their deadline decides. */
-  refuseOpen(why: RefusalReason = 'notLeader'): void {
+  rejectUnlogged(reason: RejectionReason = 'notLeader'): void {
     const { queued } = this;
     // Barriers may be loading. When the load ends, the state may have been replaced by one without their keys.
-    const reads = [...this.waitingReads(), ...this.lanes.openReads().filter(({ isBarrier }) => isBarrier)];
-    const held = this.lanes.takeHeld();
+    const reads = [
+      ...this.waitingReads(),
+      ...this.sessionOrders.pendingReads().filter(({ isBarrier }) => isBarrier),
+    ];
+    const held = this.sessionOrders.takeHeld();
     this.queued = [];
-    this.asking = [];
-    this.asked.clear();
+    this.needsReadIndex = [];
+    this.awaitingReadIndex.clear();
     this.ready = [];
-    const refusal: Outcome<R> = { kind: 'refused', why };
-    for (const write of queued) this.answer(write, refusal);
-    for (const read of reads) this.settleRead(read, refusal);
-    for (const taken of held) this.answer(taken, refusal);
+    const rejection: Outcome<R> = { kind: 'refused', reason };
+    for (const write of queued) this.complete(write, rejection);
+    for (const read of reads) this.settleRead(read, rejection);
+    for (const pending of held) this.complete(pending, rejection);
   }
 
   /** Answers all requests with what is known, since nothing more will be learned here. */
   close(): void {
-    this.refuseOpen();
-    this.passed(Number.POSITIVE_INFINITY);
+    this.rejectUnlogged();
+    this.abandonUpTo(Number.POSITIVE_INFINITY);
   }
 
   /** The unanswered reads, except those that are running or loading. */
-  private waitingReads(): TakenRead<R>[] {
-    const asked = [...this.asked].flatMap(([, reads]) => reads);
-    const parked = this.lanes.openReads().filter(({ state }) => state === 'parked');
-    return [...this.asking, ...asked, ...this.ready, ...parked].filter(isOpen);
+  private waitingReads(): PendingRead<R>[] {
+    const awaitingReadIndex = [...this.awaitingReadIndex].flatMap(([, reads]) => reads);
+    const parked = this.sessionOrders.pendingReads().filter(({ state }) => state === 'parked');
+    return [...this.needsReadIndex, ...awaitingReadIndex, ...this.ready, ...parked].filter(isPending);
   }
 }
 
-const NOT_LEADER = { kind: 'refused', why: 'notLeader' } as const;
+const NOT_LEADER = { kind: 'refused', reason: 'notLeader' } as const;
 
-function isOpen<R>({ state }: TakenRead<R>): boolean {
+function isPending<R>({ state }: PendingRead<R>): boolean {
   return state !== 'answered';
 }

@@ -2,14 +2,14 @@
 
 import type { Raft } from '../../raft/raft.js';
 import type { Env } from '../../runtime/env.js';
-import type { LogPlace } from '../apply/applier.js';
+import type { LogPosition } from '../apply/applier.js';
 import type { ReplicaDescriptor } from '../model/replica-descriptor.js';
-import type { Group } from '../model/request-body.js';
+import type { RequestBody } from '../model/request-body.js';
 import type { SlotClock } from '../model/slot-clock.js';
 import type { StateMachine } from '../model/state-machine.js';
-import type { DueKeys, DuePace } from '../state/expiry/active-expiry.js';
+import type { ActiveExpiry, ExpiryPacer } from '../state/expiry/active-expiry.js';
 import type { Loader } from '../state/pool/loader.js';
-import type { PoolFigures } from '../state/pool/pool-stats.js';
+import type { PoolStats } from '../state/pool/pool-stats.js';
 import type { SlotState } from '../state/slot-state.js';
 
 export interface RequestSettings {
@@ -29,9 +29,13 @@ export interface RequestSettings {
 
 export interface ServedSlot<R> {
   readonly env: Env;
-  readonly machine: StateMachine<R>;
+  readonly stateMachine: StateMachine<R>;
   readonly settings: RequestSettings;
-  readonly shared: { readonly slotCount: number; readonly figures: PoolFigures; readonly duePace: DuePace };
+  readonly shared: {
+    readonly slotCount: number;
+    readonly stats: PoolStats;
+    readonly expiryPacer: ExpiryPacer;
+  };
   readonly peers: { featureLevel(): number };
   readonly descriptor: ReplicaDescriptor;
   readonly raft: Raft;
@@ -39,9 +43,9 @@ export interface ServedSlot<R> {
   readonly state: SlotState;
   readonly loader: Loader;
   /** The last entry that is applied. */
-  readonly applier: LogPlace;
-  readonly reshaping: { holdsMisdirected(): boolean };
-  readonly serving: { readonly dueKeys: DueKeys };
+  readonly applier: LogPosition;
+  readonly splitMerge: { holdOutOfRangeRequests(): boolean };
+  readonly serving: { readonly activeExpiry: ActiveExpiry };
   readonly isLeader: boolean;
   /** Whether it leads and has applied all entries of earlier terms. Only then does it know every lock and every stamp. */
   readonly isLeaderUpToDate: boolean;
@@ -49,12 +53,12 @@ export interface ServedSlot<R> {
   /** Whether a read may see the state now. */
   mayRead(): boolean;
   /** Whether the group's disks are too full for this write. */
-  hasNoRoomFor(group: Group): boolean;
-  isTurnSpent(): boolean;
+  isDiskFullFor(body: RequestBody): boolean;
+  shouldYield(): boolean;
   wake(): void;
   /** Continues in the next turn of the event loop, after the other slots. */
   wakeLast(): void;
   wakeToPropose(): void;
   /** Keeps the Raft group awake. */
-  wakeGroup(): void;
+  unquiesce(): void;
 }

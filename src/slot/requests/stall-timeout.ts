@@ -6,10 +6,10 @@
  */
 
 /** Progress postpones a request's deadline by this much at most: its own answer may be lost while others arrive. */
-const EXTRA_MS_MAX = 60_000;
+const EXTENSION_MS_MAX = 60_000;
 
 export class StallTimeout {
-  private movedAtMs = Number.NEGATIVE_INFINITY;
+  private lastProgressMs = Number.NEGATIVE_INFINITY;
 
   constructor(
     private readonly nowMs: () => number,
@@ -17,12 +17,15 @@ export class StallTimeout {
     private readonly timeoutMs: number,
   ) {}
 
-  moved(): void {
-    this.movedAtMs = this.nowMs();
+  recordProgress(): void {
+    this.lastProgressMs = this.nowMs();
   }
 
   /** The time at which a request with this deadline times out, unless the queue makes further progress. */
-  limitMs(deadlineMs: number): number {
-    return Math.min(Math.max(deadlineMs, this.movedAtMs + this.timeoutMs), deadlineMs + EXTRA_MS_MAX);
+  effectiveDeadlineMs(deadlineMs: number): number {
+    return Math.min(
+      Math.max(deadlineMs, this.lastProgressMs + this.timeoutMs),
+      deadlineMs + EXTENSION_MS_MAX,
+    );
   }
 }

@@ -8,17 +8,17 @@
  */
 import type { PeerProgress } from '../../raft/progress.js';
 
-export interface AckQuestion {
+export interface AckQuery {
   readonly index: number;
   readonly term: number;
   /** The question is answered as soon as this many members have the entry. */
   readonly needed: number;
   /** At this time the question is answered with the count reached so far. */
   readonly deadlineMs: number;
-  answer(answer: AckAnswer): void;
+  reply(reply: AckReply): void;
 }
 
-export type AckAnswer =
+export type AckReply =
   /** `lost`: the leader's log lacks the entry, so the count will never grow. */
   | { readonly kind: 'acks'; readonly count: number; readonly lost: boolean }
   /** This replica doesn't lead, is outdated, or has too many questions waiting. */
@@ -28,58 +28,58 @@ export type AckAnswer =
 export interface AckSource {
   readonly status: { readonly term: number; readonly commitIndex: number };
   readonly peers: readonly PeerProgress[];
-  holds(index: number, term: number): boolean;
+  containsEntry(index: number, term: number): boolean;
 }
 
-export class Acks {
+export class AckWaiters {
   /** The questions that are not answered yet. */
-  waiting: AckQuestion[] = [];
+  waiting: AckQuery[] = [];
 
   constructor(
     private readonly raft: AckSource,
     private readonly isAsync: boolean,
-    private readonly questionsMax: number,
+    private readonly queriesMax: number,
   ) {}
 
   /** Refuses a question about a later term: a deposed leader would wrongly report its successor's writes as lost. */
-  add(question: AckQuestion): void {
-    const isOurs = question.term <= this.raft.status.term;
-    if (isOurs && this.waiting.length < this.questionsMax) this.waiting.push(question);
-    else question.answer({ kind: 'refused' });
+  add(query: AckQuery): void {
+    const isKnownTerm = query.term <= this.raft.status.term;
+    if (isKnownTerm && this.waiting.length < this.queriesMax) this.waiting.push(query);
+    else query.reply({ kind: 'refused' });
   }
 
   /** Answers the questions whose entry has enough acknowledgements by now, or is lost. */
-  answerDue(): void {
-    this.waiting = this.waiting.filter((question) => {
-      const answer = this.answerTo(question);
-      if (!answer.lost && answer.count < question.needed) return true;
-      question.answer(answer);
+  replyToSatisfied(): void {
+    this.waiting = this.waiting.filter((query) => {
+      const reply = this.countAcks(query);
+      if (!reply.lost && reply.count < query.needed) return true;
+      query.reply(reply);
       return false;
     });
   }
 
   expire(nowMs: number): void {
     if (this.waiting.length === 0) return;
-    const late = this.waiting.filter(({ deadlineMs }) => deadlineMs <= nowMs);
+    const timedOut = this.waiting.filter(({ deadlineMs }) => deadlineMs <= nowMs);
     this.waiting = this.waiting.filter(({ deadlineMs }) => deadlineMs > nowMs);
-    for (const question of late) question.answer(this.answerTo(question));
+    for (const query of timedOut) query.reply(this.countAcks(query));
   }
 
-  refuseAll(): void {
-    for (const question of this.waiting.splice(0)) question.answer({ kind: 'refused' });
+  rejectAll(): void {
+    for (const query of this.waiting.splice(0)) query.reply({ kind: 'refused' });
   }
 
   /** Counts by index, but only if the leader's log has this very entry there, and not one of another term. */
-  private answerTo(question: AckQuestion): Extract<AckAnswer, { kind: 'acks' }> {
-    const lost = !this.has(question);
-    const count = lost ? 0 : this.raft.peers.filter(({ match }) => match >= question.index).length;
+  private countAcks(query: AckQuery): Extract<AckReply, { kind: 'acks' }> {
+    const lost = !this.hasEntry(query);
+    const count = lost ? 0 : this.raft.peers.filter(({ match }) => match >= query.index).length;
     return { kind: 'acks', count, lost };
   }
 
   /** Whether this leader's log holds the entry, whose write was answered earlier. */
-  private has({ index, term }: AckQuestion): boolean {
+  private hasEntry({ index, term }: AckQuery): boolean {
     const { status } = this.raft;
     const isCommitted = !this.isAsync && index <= status.commitIndex;
-    return isCommitted || term === status.term || this.raft.holds(index, term);
+    return isCommitted || term === status.term || this.raft.containsEntry(index, term);
   }
 }

@@ -54,14 +54,14 @@ export type SnapshotMessage =
 export type SnapshotAck =
   | { readonly kind: 'written'; readonly transferId: string; readonly sequence: number }
   | { readonly kind: 'busy'; readonly transferId: string }
-  | { readonly kind: 'refused'; readonly transferId: string; readonly why: string }
+  | { readonly kind: 'refused'; readonly transferId: string; readonly reason: string }
   | { readonly kind: 'installed'; readonly transferId: string };
 
 /** Larger chunks are refused: they would hold up what shares their connection. */
 export const SNAPSHOT_CHUNK_BYTES_MAX = 256 * 1024;
 const VERSION = 1;
 const TRANSFER_ID_BYTES_MAX = 64;
-const WHY_BYTES_MAX = 1024;
+const REASON_BYTES_MAX = 1024;
 
 /** In the order of their codes. Append only. */
 const MESSAGE_KINDS: readonly SnapshotMessage['kind'][] = ['begin', 'chunk', 'end', 'cancel'];
@@ -88,7 +88,7 @@ export function encodeSnapshotMessage(message: SnapshotMessage): Buffer {
 
 /** A chunk's bytes alias the input. */
 export function decodeSnapshotMessage(bytes: Buffer): SnapshotMessage {
-  const { input, kind, transferId } = open(bytes, MESSAGE_KINDS);
+  const { input, kind, transferId } = decodeHeader(bytes, MESSAGE_KINDS);
   switch (kind) {
     case 'begin': {
       const [groupId, from, to, term] = [input.varint(), input.varint(), input.varint(), input.varint()];
@@ -118,12 +118,12 @@ export function encodeSnapshotAck(ack: SnapshotAck): Buffer {
   const out = new ByteWriter(64);
   out.u8(VERSION).u8(ACK_KINDS.indexOf(ack.kind)).text(ack.transferId);
   if (ack.kind === 'written') out.varint(ack.sequence);
-  if (ack.kind === 'refused') out.text(ack.why.slice(0, WHY_BYTES_MAX / 4));
+  if (ack.kind === 'refused') out.text(ack.reason.slice(0, REASON_BYTES_MAX / 4));
   return out.finish();
 }
 
 export function decodeSnapshotAck(bytes: Buffer): SnapshotAck {
-  const { input, kind, transferId } = open(bytes, ACK_KINDS);
+  const { input, kind, transferId } = decodeHeader(bytes, ACK_KINDS);
   const ack = readAck(input, kind, transferId);
   input.end();
   return ack;
@@ -134,9 +134,9 @@ function readAck(input: ByteReader, kind: SnapshotAck['kind'], transferId: strin
     case 'written':
       return { kind, transferId, sequence: input.varint() };
     case 'refused': {
-      const why = input.text();
-      if (why.length > WHY_BYTES_MAX) throw new FormatError(`a reason of ${why.length} characters`);
-      return { kind, transferId, why };
+      const reason = input.text();
+      if (reason.length > REASON_BYTES_MAX) throw new FormatError(`a reason of ${reason.length} characters`);
+      return { kind, transferId, reason };
     }
     case 'installed':
     case 'busy':
@@ -144,7 +144,7 @@ function readAck(input: ByteReader, kind: SnapshotAck['kind'], transferId: strin
   }
 }
 
-function open<Kind>(
+function decodeHeader<Kind>(
   bytes: Buffer,
   kinds: readonly Kind[],
 ): { readonly input: ByteReader; readonly kind: Kind; readonly transferId: string } {

@@ -11,7 +11,7 @@
  */
 
 import type { Env, Timer } from '../../runtime/env.js';
-import { isDamage } from '../../storage/corruption.js';
+import { isCorruption } from '../../storage/corruption.js';
 import { DiskFull } from '../../storage/disk-full.js';
 import type { Engine, EngineWrite } from '../../storage/engine/engine.js';
 import { EngineReopened } from '../../storage/engine/reopening-engine.js';
@@ -19,19 +19,19 @@ import { invariant } from '../../util/assert.js';
 import { FormatError } from '../../util/bytes.js';
 import type { Checkpointer } from '../checkpoint/checkpointer.js';
 import { keyInState, metaKey } from '../model/key-encoding.js';
-import { loadResident } from '../state/pool/resident.js';
+import { loadResidentState } from '../state/pool/resident.js';
 import { encodeMeta } from '../state/record-codec.js';
 import type { SnapshotAck, SnapshotBegin, SnapshotMessage } from './codec.js';
 import type { InstallOutcome, ReceivedSnapshot } from './install.js';
 import { RowAssembler } from './row-stream.js';
 
-export interface SnapshotReceiverParts {
+export interface SnapshotReceiverDeps {
   readonly env: Env;
   readonly engine: Engine;
   readonly checkpointer: Checkpointer;
   readonly silenceMs: number;
   readonly begin: SnapshotBegin;
-  readonly answer: (ack: SnapshotAck) => void;
+  readonly sendAck: (ack: SnapshotAck) => void;
   readonly diskLow: () => boolean;
   /** Installs the snapshot. */
   readonly install: (snapshot: ReceivedSnapshot) => Promise<InstallOutcome>;
@@ -40,12 +40,12 @@ export interface SnapshotReceiverParts {
 /** Most chunks that wait to be written; a sender's window is smaller. */
 export const RECEIVED_CHUNKS_MAX = 64;
 /** Checks within each `silenceMs`: for a silent sender or, during the installation, to send it a sign of life. */
-const CHECKS_PER_SILENCE = 4;
+const CHECKS_PER_TIMEOUT = 4;
 
 export class SnapshotReceiver {
   bytes = 0;
   /** Why the transfer ended without an installation; empty until then. */
-  why = '';
+  reason = '';
   private stateId = 0;
   private readonly rows = new RowAssembler();
   /** The newest chunk that arrived, and the newest on disk. */
@@ -54,18 +54,18 @@ export class SnapshotReceiver {
   private complete = false;
   private installing = false;
   /** True when the next start will install the state: no checkpoint of this process may clear it. */
-  private left = false;
-  private heardMs: number;
+  private isDeferredToRestart = false;
+  private lastMessageMs: number;
   private work: Promise<void> = Promise.resolve();
-  private silence: Timer | undefined;
+  private timeoutTimer: Timer | undefined;
   private finish: (installed: boolean) => void = () => {};
 
-  constructor(private readonly parts: SnapshotReceiverParts) {
-    this.heardMs = parts.env.monotonicMs();
+  constructor(private readonly deps: SnapshotReceiverDeps) {
+    this.lastMessageMs = deps.env.monotonicMs();
   }
 
   get transferId(): string {
-    return this.parts.begin.transferId;
+    return this.deps.begin.transferId;
   }
 
   /** True when the state is complete and being installed: the transfer can't be stopped any more. */
@@ -75,57 +75,57 @@ export class SnapshotReceiver {
 
   /** Resolves with true when the snapshot is installed. Rejects when the engine failed. After a failure the id is garbage for the checkpointer to clear. */
   async run(): Promise<boolean> {
-    const over = new Promise<boolean>((resolve) => {
+    const finished = new Promise<boolean>((resolve) => {
       this.finish = resolve;
     });
-    this.watchSilence();
+    this.scheduleTimeoutCheck();
     this.enqueue(() => this.reserve());
-    const installed = await over.finally(() => this.silence?.cancel());
+    const installed = await finished.finally(() => this.timeoutTimer?.cancel());
     // Wait for a write that is under way: it must not land after the state is cleared.
     await this.work;
-    if (!this.left) this.parts.checkpointer.releaseState(this.stateId);
+    if (!this.isDeferredToRestart) this.deps.checkpointer.releaseState(this.stateId);
     return installed;
   }
 
-  take(message: SnapshotMessage): void {
-    if (this.why !== '' || this.installing) return;
-    this.heardMs = this.parts.env.monotonicMs();
+  onMessage(message: SnapshotMessage): void {
+    if (this.reason !== '' || this.installing) return;
+    this.lastMessageMs = this.deps.env.monotonicMs();
     if (message.kind === 'cancel') this.cancel('given up by its sender');
-    if (message.kind === 'chunk') this.takeChunk(message.sequence, message.bytes);
-    if (message.kind === 'end') this.takeEnd(message.sequence, message.rows, message.checksum);
+    if (message.kind === 'chunk') this.onChunk(message.sequence, message.bytes);
+    if (message.kind === 'end') this.onEnd(message.sequence, message.rows, message.checksum);
   }
 
-  cancel(why: string): void {
-    if (this.why !== '' || this.installing) return;
-    this.why = why;
-    this.parts.answer({ kind: 'refused', transferId: this.transferId, why });
+  cancel(reason: string): void {
+    if (this.reason !== '' || this.installing) return;
+    this.reason = reason;
+    this.deps.sendAck({ kind: 'refused', transferId: this.transferId, reason });
     this.finish(false);
   }
 
-  private takeChunk(sequence: number, bytes: Buffer): void {
+  private onChunk(sequence: number, bytes: Buffer): void {
     const isNext = sequence === this.sequence + 1 && !this.complete;
     if (!isNext || sequence - this.written > RECEIVED_CHUNKS_MAX)
       return this.cancel(`chunk ${sequence} after ${this.sequence}`);
     this.sequence = sequence;
     this.bytes += bytes.length;
     // Copied, as its message may be part of much larger memory.
-    const own = Buffer.from(bytes);
-    this.enqueue(() => this.write(sequence, own));
+    const copy = Buffer.from(bytes);
+    this.enqueue(() => this.write(sequence, copy));
   }
 
-  private takeEnd(sequence: number, rows: number, checksum: number): void {
+  private onEnd(sequence: number, rows: number, checksum: number): void {
     if (sequence !== this.sequence || this.complete) return this.cancel('the end does not follow');
     this.complete = true;
     this.enqueue(() => this.finishRows(rows, checksum));
   }
 
   private async reserve(): Promise<void> {
-    this.stateId = await this.parts.checkpointer.reserveState();
+    this.stateId = await this.deps.checkpointer.reserveState();
     this.acknowledge();
   }
 
   private async write(sequence: number, chunk: Buffer): Promise<void> {
-    if (this.parts.diskLow()) return this.cancel('the disk is nearly full');
+    if (this.deps.diskLow()) return this.cancel('the disk is nearly full');
     const { stateId, written } = this;
     // Id 0 is the node's own area of the engine.
     invariant(stateId !== 0, 'rows are written before their state is reserved', { sequence });
@@ -133,71 +133,71 @@ export class SnapshotReceiver {
     const batch = this.rows.add(chunk).map(({ key, value }): EngineWrite => {
       return { kind: 'put', key: keyInState(stateId, key), value };
     });
-    if (batch.length > 0) await this.parts.engine.write(batch, { sync: true, whenFull: 'reject' });
+    if (batch.length > 0) await this.deps.engine.write(batch, { sync: true, whenFull: 'reject' });
     this.written = sequence;
     this.acknowledge();
   }
 
   private async finishRows(rows: number, checksum: number): Promise<void> {
-    const { engine, begin } = this.parts;
-    const same = this.rows.whole && this.rows.rows === rows && this.rows.checksum === checksum;
-    if (!same) throw new FormatError(`${this.rows.rows} rows where ${rows} were sent, or other ones`);
+    const { engine, begin } = this.deps;
+    const isIntact = this.rows.isComplete && this.rows.rows === rows && this.rows.checksum === checksum;
+    if (!isIntact) throw new FormatError(`${this.rows.rows} rows where ${rows} were sent, or other ones`);
     const { stateId, sequence, written } = this;
     invariant(written === sequence, 'a state is made whole before its last chunk', { sequence, written });
     const put = { kind: 'put', key: metaKey(stateId), value: encodeMeta(begin.meta) } as const;
     await engine.write([put], { sync: true, whenFull: 'reject' });
-    const resident = await loadResident(engine, stateId);
-    if (this.why !== '') return;
+    const resident = await loadResidentState(engine, stateId);
+    if (this.reason !== '') return;
     await this.installNow({ term: begin.term, stateId, meta: begin.meta, resident });
   }
 
   private async installNow(snapshot: ReceivedSnapshot): Promise<void> {
     this.installing = true;
-    const outcome = await this.parts.checkpointer.exclusive(() => this.parts.install(snapshot));
+    const outcome = await this.deps.checkpointer.exclusive(() => this.deps.install(snapshot));
     this.installing = false;
-    this.left = outcome === 'left';
+    this.isDeferredToRestart = outcome === 'left';
     if (outcome !== 'installed')
-      return this.cancel(this.left ? 'left to the next start' : 'no longer needed');
-    this.parts.answer({ kind: 'installed', transferId: this.transferId });
+      return this.cancel(this.isDeferredToRestart ? 'left to the next start' : 'no longer needed');
+    this.deps.sendAck({ kind: 'installed', transferId: this.transferId });
     this.finish(true);
   }
 
   private acknowledge(): void {
-    if (this.why !== '') return;
-    this.parts.answer({ kind: 'written', transferId: this.transferId, sequence: this.written });
+    if (this.reason !== '') return;
+    this.deps.sendAck({ kind: 'written', transferId: this.transferId, sequence: this.written });
   }
 
-  private enqueue(step: () => Promise<void>): void {
+  private enqueue(task: () => Promise<void>): void {
     this.work = this.work.then(async () => {
-      if (this.why !== '') return;
+      if (this.reason !== '') return;
       try {
-        await step();
-      } catch (thrown) {
-        if (!isEndOfTransfer(thrown)) throw thrown;
-        this.cancel(thrown.message);
+        await task();
+      } catch (error) {
+        if (!isTransferError(error)) throw error;
+        this.cancel(error.message);
       }
     });
     // The end of the transfer awaits `work`, and sees the error.
     this.work.catch(() => this.finish(false));
   }
 
-  private watchSilence(): void {
-    const { env, silenceMs } = this.parts;
-    this.silence = env.after(silenceMs / CHECKS_PER_SILENCE, () => {
+  private scheduleTimeoutCheck(): void {
+    const { env, silenceMs } = this.deps;
+    this.timeoutTimer = env.after(silenceMs / CHECKS_PER_TIMEOUT, () => {
       // The sender sends nothing while it waits for the installation. So this side sends acknowledgements to show that it is alive.
       if (this.complete) this.acknowledge();
-      else if (env.monotonicMs() - this.heardMs >= silenceMs) this.cancel('nothing heard');
-      this.watchSilence();
+      else if (env.monotonicMs() - this.lastMessageMs >= silenceMs) this.cancel('nothing heard');
+      this.scheduleTimeoutCheck();
     });
   }
 }
 
 /** Whether the error only ends the transfer: a malformed message, or a disk without room for the rest. */
-function isEndOfTransfer(thrown: unknown): thrown is Error {
+function isTransferError(error: unknown): error is Error {
   return (
-    thrown instanceof FormatError ||
-    thrown instanceof DiskFull ||
-    thrown instanceof EngineReopened ||
-    isDamage(thrown)
+    error instanceof FormatError ||
+    error instanceof DiskFull ||
+    error instanceof EngineReopened ||
+    isCorruption(error)
   );
 }

@@ -14,44 +14,44 @@ export interface Row {
   readonly value: Buffer;
 }
 
-const HEAD_BYTES = 8;
+const HEADER_BYTES = 8;
 /** Larger than any row of an entry, with every byte of its key escaped. */
 const ROW_BYTES_MAX = 256 * 1024 * 1024;
 
-export class RowCutter {
+export class RowChunker {
   rows = 0;
   /** CRC32C of all that was taken. */
   checksum = 0;
-  private parts: Buffer[] = [];
+  private buffers: Buffer[] = [];
   private bytes = 0;
 
   constructor(private readonly chunkBytes: number) {}
 
   add({ key, value }: Row): void {
-    const head = Buffer.allocUnsafe(HEAD_BYTES);
-    head.writeUInt32BE(key.length, 0);
-    head.writeUInt32BE(value.length, 4);
-    this.parts.push(head, key, value);
-    this.bytes += HEAD_BYTES + key.length + value.length;
+    const header = Buffer.allocUnsafe(HEADER_BYTES);
+    header.writeUInt32BE(key.length, 0);
+    header.writeUInt32BE(value.length, 4);
+    this.buffers.push(header, key, value);
+    this.bytes += HEADER_BYTES + key.length + value.length;
     this.rows++;
   }
 
   /** Complete chunks of what was added; with `rest` also the last, smaller one. */
-  *take(rest: boolean): Iterable<Buffer> {
-    const all = Buffer.concat(this.parts, this.bytes);
+  *takeChunks(flush: boolean): Iterable<Buffer> {
+    const data = Buffer.concat(this.buffers, this.bytes);
     let at = 0;
-    while (all.length - at >= this.chunkBytes || (rest && at < all.length)) {
-      const chunk = all.subarray(at, at + this.chunkBytes);
+    while (data.length - at >= this.chunkBytes || (flush && at < data.length)) {
+      const chunk = data.subarray(at, at + this.chunkBytes);
       at += chunk.length;
       this.checksum = crc32c(chunk, this.checksum);
       yield chunk;
     }
-    this.parts = [all.subarray(at)];
-    this.bytes = all.length - at;
+    this.buffers = [data.subarray(at)];
+    this.bytes = data.length - at;
   }
 
   /** Whether there is a complete chunk. Checked after each row, so that not every row is copied twice. */
-  get full(): boolean {
+  get hasFullChunk(): boolean {
     return this.bytes >= this.chunkBytes;
   }
 }
@@ -59,42 +59,42 @@ export class RowCutter {
 export class RowAssembler {
   rows = 0;
   checksum = 0;
-  private parts: Buffer[] = [];
+  private buffers: Buffer[] = [];
   private bytes = 0;
   /** Bytes that must be there before the first unfinished row can be read. */
-  private wanted = HEAD_BYTES;
+  private neededBytes = HEADER_BYTES;
 
   /** The rows that this chunk ends. They alias their chunk. */
   add(chunk: Buffer): Row[] {
     this.checksum = crc32c(chunk, this.checksum);
-    this.parts.push(chunk);
+    this.buffers.push(chunk);
     this.bytes += chunk.length;
-    if (this.bytes < this.wanted) return [];
-    const all = Buffer.concat(this.parts, this.bytes);
+    if (this.bytes < this.neededBytes) return [];
+    const data = Buffer.concat(this.buffers, this.bytes);
     const rows: Row[] = [];
     let at = 0;
-    for (let end = this.endOf(all, at); end <= all.length; end = this.endOf(all, at)) {
-      const keyEnd = at + HEAD_BYTES + all.readUInt32BE(at);
-      rows.push({ key: all.subarray(at + HEAD_BYTES, keyEnd), value: all.subarray(keyEnd, end) });
+    for (let end = this.rowEnd(data, at); end <= data.length; end = this.rowEnd(data, at)) {
+      const keyEnd = at + HEADER_BYTES + data.readUInt32BE(at);
+      rows.push({ key: data.subarray(at + HEADER_BYTES, keyEnd), value: data.subarray(keyEnd, end) });
       at = end;
     }
-    this.wanted = this.endOf(all, at) - at;
-    this.parts = [all.subarray(at)];
-    this.bytes = all.length - at;
+    this.neededBytes = this.rowEnd(data, at) - at;
+    this.buffers = [data.subarray(at)];
+    this.bytes = data.length - at;
     this.rows += rows.length;
     return rows;
   }
 
   /** True when no part of a row is left over. */
-  get whole(): boolean {
+  get isComplete(): boolean {
     return this.bytes === 0;
   }
 
   /** The end of the row at `at`, or the end of its head when that is not there yet. */
-  private endOf(bytes: Buffer, at: number): number {
-    if (bytes.length - at < HEAD_BYTES) return at + HEAD_BYTES;
+  private rowEnd(bytes: Buffer, at: number): number {
+    if (bytes.length - at < HEADER_BYTES) return at + HEADER_BYTES;
     const keyBytes = bytes.readUInt32BE(at);
-    const length = HEAD_BYTES + keyBytes + bytes.readUInt32BE(at + 4);
+    const length = HEADER_BYTES + keyBytes + bytes.readUInt32BE(at + 4);
     if (keyBytes < 2 || length > ROW_BYTES_MAX)
       throw new FormatError(`row of ${length} bytes, key ${keyBytes}`);
     return at + length;

@@ -20,7 +20,7 @@ import type { StoredState } from '../checkpoint/stored-states.js';
 import { keyWithoutState, metaKey, stateRange } from '../model/key-encoding.js';
 import { encodeMeta, type StateMeta } from '../state/record-codec.js';
 import type { SnapshotAck, SnapshotMessage } from './codec.js';
-import { RowCutter } from './row-stream.js';
+import { RowChunker } from './row-stream.js';
 import type { Throttle } from './throttle.js';
 
 export interface SnapshotSettings {
@@ -46,7 +46,7 @@ export interface SnapshotView {
   readonly rows: EngineIterator;
 }
 
-export interface SnapshotSenderParts {
+export interface SnapshotSenderDeps {
   readonly env: Env;
   readonly settings: SnapshotSettings;
   readonly throttle: Throttle;
@@ -59,23 +59,23 @@ export interface SnapshotSenderParts {
   /** Sends a message. False when the lane is full. */
   readonly send: (message: SnapshotMessage) => boolean;
   /** Whether the transfer is still useful: this replica still leads in that term, and the member still belongs to the group. */
-  readonly makesSense: () => boolean;
+  readonly isStillNeeded: () => boolean;
 }
 
 /** Rows taken from the engine at once; it takes fewer where they are large. */
-const ROWS_A_PAGE = 1000;
+const ROWS_PER_READ = 1000;
 /** A full lane is tried again after this. */
-const LANE_FULL_MS = 10;
+const STREAM_FULL_RETRY_MS = 10;
 
 /** Ends the transfer with a reason. It is no error of the program. */
-class Ended extends Error {}
+class TransferAborted extends Error {}
 
 export class SnapshotSender {
   bytes = 0;
   /** The snapshot's last entry, known once its view is open. Later entries must stay in the log. */
   index: number | undefined;
   /** Why it failed; empty until it did. */
-  why = '';
+  reason = '';
   /** True when it failed only because the member's node is receiving enough snapshots already. */
   busy = false;
   /** The newest chunk that the receiver has on disk; -1 until it has accepted the transfer. */
@@ -83,121 +83,122 @@ export class SnapshotSender {
   private sequence = 0;
   private installed = false;
   private resume: () => void = () => {};
-  private silence: Timer | undefined;
+  private timeoutTimer: Timer | undefined;
 
-  constructor(private readonly parts: SnapshotSenderParts) {}
+  constructor(private readonly deps: SnapshotSenderDeps) {}
 
   /** Resolves with true when the member has installed the snapshot. Rejects only when the engine can't be read. */
   async run(): Promise<boolean> {
     let view: SnapshotView | undefined;
     try {
-      view = await this.parts.openView();
+      view = await this.deps.openView();
       await this.transfer(view);
       return true;
-    } catch (thrown) {
-      if (thrown instanceof ViewExpired) this.cancel(thrown.message);
-      else if (!(thrown instanceof Ended)) throw thrown;
-      this.parts.send({ kind: 'cancel', transferId: this.parts.transferId });
+    } catch (error) {
+      if (error instanceof ViewExpired) this.cancel(error.message);
+      else if (!(error instanceof TransferAborted)) throw error;
+      this.deps.send({ kind: 'cancel', transferId: this.deps.transferId });
       return false;
     } finally {
-      this.silence?.cancel();
+      this.timeoutTimer?.cancel();
       await view?.rows.close();
     }
   }
 
-  answered(ack: SnapshotAck): void {
-    if (ack.kind === 'refused') return this.cancel(`refused: ${ack.why}`);
+  onAck(ack: SnapshotAck): void {
+    if (ack.kind === 'refused') return this.cancel(`refused: ${ack.reason}`);
     if (ack.kind === 'busy') {
       this.busy = true;
       return this.cancel('busy');
     }
     if (ack.kind === 'installed') this.installed = true;
     else this.written = Math.max(this.written, ack.sequence);
-    this.listen();
+    this.resetTimeout();
     this.resume();
   }
 
-  cancel(why: string): void {
-    if (this.why === '') this.why = why;
+  cancel(reason: string): void {
+    if (this.reason === '') this.reason = reason;
     this.resume();
   }
 
   /** Checks whether the transfer is still useful. */
-  poke(): void {
+  recheck(): void {
     this.resume();
   }
 
   private async transfer(view: SnapshotView | undefined): Promise<void> {
-    if (view === undefined) throw this.ended('there is no checkpoint yet');
-    const { transferId, groupId, from, to, term } = this.parts;
+    if (view === undefined) throw this.abortError('there is no checkpoint yet');
+    const { transferId, groupId, from, to, term } = this.deps;
     this.index = view.meta.appliedIndex;
-    this.listen();
-    await this.say({ kind: 'begin', transferId, groupId, from, to, term, meta: view.meta });
-    await this.until(() => this.written >= 0);
+    this.resetTimeout();
+    await this.sendMessage({ kind: 'begin', transferId, groupId, from, to, term, meta: view.meta });
+    await this.waitUntil(() => this.written >= 0);
     const { rows, checksum } = await this.sendRows(view);
-    await this.say({ kind: 'end', transferId, sequence: this.sequence, rows, checksum });
-    await this.until(() => this.installed);
+    await this.sendMessage({ kind: 'end', transferId, sequence: this.sequence, rows, checksum });
+    await this.waitUntil(() => this.installed);
   }
 
-  private async sendRows(view: SnapshotView): Promise<RowCutter> {
-    const cutter = new RowCutter(this.parts.settings.chunkBytes);
-    for await (const chunk of chunksOf(view, cutter, () => this.check())) await this.sendChunk(chunk);
-    return cutter;
+  private async sendRows(view: SnapshotView): Promise<RowChunker> {
+    const chunker = new RowChunker(this.deps.settings.chunkBytes);
+    for await (const chunk of snapshotChunks(view, chunker, () => this.throwIfAborted()))
+      await this.sendChunk(chunk);
+    return chunker;
   }
 
   private async sendChunk(bytes: Buffer): Promise<void> {
-    const { settings, throttle, transferId } = this.parts;
+    const { settings, throttle, transferId } = this.deps;
     const sequence = ++this.sequence;
-    await this.until(() => sequence - this.written <= settings.windowChunks);
-    const waitMs = throttle.take(bytes.length);
+    await this.waitUntil(() => sequence - this.written <= settings.windowChunks);
+    const waitMs = throttle.reserve(bytes.length);
     if (waitMs > 0) await this.pause(waitMs);
-    await this.say({ kind: 'chunk', transferId, sequence, bytes });
+    await this.sendMessage({ kind: 'chunk', transferId, sequence, bytes });
     this.bytes += bytes.length;
   }
 
-  private async say(message: SnapshotMessage): Promise<void> {
-    this.check();
-    while (!this.parts.send(message)) await this.pause(LANE_FULL_MS);
+  private async sendMessage(message: SnapshotMessage): Promise<void> {
+    this.throwIfAborted();
+    while (!this.deps.send(message)) await this.pause(STREAM_FULL_RETRY_MS);
   }
 
-  private async until(holds: () => boolean): Promise<void> {
-    for (this.check(); !holds(); this.check()) await this.turn();
+  private async waitUntil(condition: () => boolean): Promise<void> {
+    for (this.throwIfAborted(); !condition(); this.throwIfAborted()) await this.nextEvent();
   }
 
   private async pause(delayMs: number): Promise<void> {
-    let over = false;
-    const timer = this.parts.env.after(delayMs, () => {
-      over = true;
+    let hasElapsed = false;
+    const timer = this.deps.env.after(delayMs, () => {
+      hasElapsed = true;
       this.resume();
     });
     try {
-      await this.until(() => over);
+      await this.waitUntil(() => hasElapsed);
     } finally {
       timer.cancel();
     }
   }
 
-  private turn(): Promise<void> {
+  private nextEvent(): Promise<void> {
     return new Promise((resolve) => {
       this.resume = resolve;
     });
   }
 
-  private check(): void {
-    if (this.why === '' && !this.parts.makesSense()) this.why = 'leadership or membership changed';
-    if (this.why !== '') throw new Ended(this.why);
+  private throwIfAborted(): void {
+    if (this.reason === '' && !this.deps.isStillNeeded()) this.reason = 'leadership or membership changed';
+    if (this.reason !== '') throw new TransferAborted(this.reason);
   }
 
-  private ended(why: string): Ended {
-    this.why = why;
-    return new Ended(why);
+  private abortError(reason: string): TransferAborted {
+    this.reason = reason;
+    return new TransferAborted(reason);
   }
 
   /** Restarts the time-out for the member's next answer. */
-  private listen(): void {
-    const { env, settings } = this.parts;
-    this.silence?.cancel();
-    this.silence = env.after(settings.silenceMs, () => this.cancel('no answer in time'));
+  private resetTimeout(): void {
+    const { env, settings } = this.deps;
+    this.timeoutTimer?.cancel();
+    this.timeoutTimer = env.after(settings.silenceMs, () => this.cancel('no answer in time'));
   }
 }
 
@@ -207,7 +208,7 @@ export async function openSnapshotView(
   checkpointer: Checkpointer,
   slot: { readonly stored: StoredState | undefined },
 ): Promise<SnapshotView | undefined> {
-  if (slot.stored === undefined) await checkpointer.round();
+  if (slot.stored === undefined) await checkpointer.runRound();
   const undo = await checkpointer.reserveUndoSpace();
   return checkpointer.exclusive(async () => {
     const { stored } = slot;
@@ -217,24 +218,24 @@ export async function openSnapshotView(
 }
 
 /** All rows except the meta, which the receiver writes last. `check` is called before each read, and may throw. */
-export async function* chunksOf(
+export async function* snapshotChunks(
   view: SnapshotView,
-  cutter: RowCutter,
+  chunker: RowChunker,
   check: () => void = () => {},
 ): AsyncGenerator<Buffer, void> {
   const meta = metaKey(view.stateId);
   const nextPage = async (): ReturnType<EngineIterator['next']> => {
     check();
-    return view.rows.next(ROWS_A_PAGE);
+    return view.rows.next(ROWS_PER_READ);
   };
   for (let page = await nextPage(); page.length > 0; page = await nextPage()) {
     for (const [key, value] of page) {
       if (key.equals(meta)) checkMeta(view, value);
-      else cutter.add({ key: keyWithoutState(key), value });
-      if (cutter.full) yield* cutter.take(false);
+      else chunker.add({ key: keyWithoutState(key), value });
+      if (chunker.hasFullChunk) yield* chunker.takeChunks(false);
     }
   }
-  yield* cutter.take(true);
+  yield* chunker.takeChunks(true);
 }
 
 function checkMeta(view: SnapshotView, value: Buffer): void {

@@ -12,7 +12,7 @@ export class Throttle {
   ) {}
 
   /** Milliseconds to wait before sending this many bytes. */
-  take(bytes: number): number {
+  reserve(bytes: number): number {
     const nowMs = this.env.monotonicMs();
     const startMs = Math.max(nowMs, this.freeAtMs);
     this.freeAtMs = startMs + (bytes / this.settings.bytesPerSecond) * 1000;

@@ -6,7 +6,7 @@
  * listed (another leader, a replaced state, FLUSHALL), the nodes are notified that all of their copies may be stale.
  */
 
-export interface StaleKeys {
+export interface Invalidation {
   readonly nodeId: number;
   /** Undefined: all keys. */
   readonly names: readonly string[] | undefined;
@@ -14,56 +14,56 @@ export interface StaleKeys {
   readonly writer: string;
 }
 
-export class KeyReaders {
+export class TrackedKeys {
   /** The session whose commands are being applied. */
   writer = '';
   /** False until the first read is remembered: until then no change is of interest. */
   isInUse = false;
-  private readonly nodes = new Map<string, Set<number>>();
-  private stale: { nodeId: number; names: string[] | undefined; writer: string }[] = [];
+  private readonly nodesByKey = new Map<string, Set<number>>();
+  private invalidations: { nodeId: number; names: string[] | undefined; writer: string }[] = [];
 
-  get hasNews(): boolean {
-    return this.stale.length > 0;
+  get hasInvalidations(): boolean {
+    return this.invalidations.length > 0;
   }
 
   /** Remembers a read. Beyond `keysMax` the key that was read first is forgotten, and reported as changed. */
-  remember(nodeId: number, names: readonly string[], keysMax: number): void {
+  track(nodeId: number, names: readonly string[], keysMax: number): void {
     this.isInUse = true;
     for (const name of names) {
-      const known = this.nodes.get(name);
-      if (known === undefined) this.nodes.set(name, new Set([nodeId]));
-      else known.add(nodeId);
+      const existing = this.nodesByKey.get(name);
+      if (existing === undefined) this.nodesByKey.set(name, new Set([nodeId]));
+      else existing.add(nodeId);
     }
-    for (const oldest of this.nodes.keys()) {
-      if (this.nodes.size <= keysMax) break;
-      this.changed(oldest);
+    for (const oldest of this.nodesByKey.keys()) {
+      if (this.nodesByKey.size <= keysMax) break;
+      this.invalidate(oldest);
     }
   }
 
-  changed(name: string): void {
-    if (this.nodes.size === 0) return;
-    const nodes = this.nodes.get(name);
+  invalidate(name: string): void {
+    if (this.nodesByKey.size === 0) return;
+    const nodes = this.nodesByKey.get(name);
     if (nodes === undefined) return;
-    this.nodes.delete(name);
+    this.nodesByKey.delete(name);
     for (const nodeId of nodes) this.add(nodeId, name);
   }
 
-  allChanged(): void {
-    const nodes = new Set([...this.nodes.values()].flatMap((each) => [...each]));
-    this.nodes.clear();
-    for (const nodeId of nodes) this.stale.push({ nodeId, names: undefined, writer: '' });
+  invalidateAll(): void {
+    const nodes = new Set([...this.nodesByKey.values()].flatMap((nodeIds) => [...nodeIds]));
+    this.nodesByKey.clear();
+    for (const nodeId of nodes) this.invalidations.push({ nodeId, names: undefined, writer: '' });
   }
 
   /** Changes since the last call, in their order. */
-  takeNews(): readonly StaleKeys[] {
-    const { stale } = this;
-    this.stale = [];
-    return stale;
+  takeInvalidations(): readonly Invalidation[] {
+    const { invalidations } = this;
+    this.invalidations = [];
+    return invalidations;
   }
 
   private add(nodeId: number, name: string): void {
-    const last = this.stale.findLast((one) => one.nodeId === nodeId);
+    const last = this.invalidations.findLast((invalidation) => invalidation.nodeId === nodeId);
     if (last?.names !== undefined && last.writer === this.writer) last.names.push(name);
-    else this.stale.push({ nodeId, names: [name], writer: this.writer });
+    else this.invalidations.push({ nodeId, names: [name], writer: this.writer });
   }
 }

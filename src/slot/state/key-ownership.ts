@@ -8,20 +8,28 @@ import {
   decodeNewSlot,
   decodeNumber,
   EXPECTED_SOURCE,
+  GENERATION_OFFSET,
   INITIAL_INTERVAL,
   INTERVAL,
-  LIVES,
   MERGE_SOURCE,
   MERGE_TARGET,
   type MergeTarget,
   NEW_SLOT,
   type NewSlot,
 } from '../model/range-records.js';
-import type { Survey } from './split-key-count.js';
+import type { SplitKeyCounter } from './split-key-count.js';
 
-const NAMES = [INTERVAL, NEW_SLOT, MERGE_TARGET, MERGE_SOURCE, LIVES, EXPECTED_SOURCE, INITIAL_INTERVAL];
+const RECORD_NAMES = [
+  INTERVAL,
+  NEW_SLOT,
+  MERGE_TARGET,
+  MERGE_SOURCE,
+  GENERATION_OFFSET,
+  EXPECTED_SOURCE,
+  INITIAL_INTERVAL,
+];
 
-export class OwnKeys {
+export class KeyOwnership {
   /** The interval of keys that it had when its table was created; undefined when the table has no other slots. */
   initialInterval: Interval | undefined;
   /**
@@ -40,32 +48,32 @@ export class OwnKeys {
   /** The group that has taken over its keys, or is about to. */
   mergeTarget: MergeTarget | undefined;
   /** Set on the leader while it counts the keys that a split would take away. */
-  survey: Survey | undefined;
+  splitKeyCounter: SplitKeyCounter | undefined;
   /** Added to the log's index to number the generations of large keys. */
-  livesBefore = 0;
+  generationOffset = 0;
 
   /** The slot's present interval. */
-  get all(): Interval | undefined {
+  get currentInterval(): Interval | undefined {
     return this.interval ?? this.initialInterval;
   }
 
   /** True while this slot is being merged away, and the target doesn't have all its keys yet. */
-  get isLeaving(): boolean {
-    return this.mergeTarget?.hasAll === false;
+  get isMergingAway(): boolean {
+    return this.mergeTarget?.isComplete === false;
   }
 
   /** True while keys have to be handed over or taken in: that comes first. */
-  get isChanging(): boolean {
+  get needsHandover(): boolean {
     return this.newSlot !== undefined || this.mergeSource !== undefined;
   }
 
-  follow(changes: InternalChanges, internal: InternalRecords): void {
-    if (NAMES.some((name) => changes.has(name))) this.read(internal);
+  applyChanges(changes: InternalChanges, internal: InternalRecords): void {
+    if (RECORD_NAMES.some((name) => changes.has(name))) this.load(internal);
   }
 
-  read(internal: InternalRecords): void {
-    const [interval, newSlot, mergeTarget, mergeSource, lives, expectedSource, initial] = NAMES.map((name) =>
-      internal.get(name),
+  load(internal: InternalRecords): void {
+    const [interval, newSlot, mergeTarget, mergeSource, offset, expectedSource, initial] = RECORD_NAMES.map(
+      (name) => internal.get(name),
     );
     this.interval = interval && decodeInterval(interval);
     if (initial !== undefined) this.initialInterval = decodeInterval(initial);
@@ -74,6 +82,6 @@ export class OwnKeys {
     this.mergeTarget = mergeTarget && decodeMergeTarget(mergeTarget);
     this.mergeSource = mergeSource && decodeNumber(mergeSource);
     this.expectedSource = expectedSource && decodeNumber(expectedSource);
-    this.livesBefore = lives === undefined ? 0 : decodeNumber(lives);
+    this.generationOffset = offset === undefined ? 0 : decodeNumber(offset);
   }
 }

@@ -18,19 +18,19 @@ export function withExpiry(record: KeyRecord, expireAtMs: number | undefined): K
 }
 
 /** Whether a key with this expiry has expired at `nowMs`. */
-export function isDue(expireAtMs: number | undefined, nowMs: number): boolean {
+export function hasExpired(expireAtMs: number | undefined, nowMs: number): boolean {
   return expireAtMs !== undefined && expireAtMs <= nowMs;
 }
 
 /** When the key or the first of its fields expires; Infinity when none does. */
-export function nextDeathMs(view: View, key: Buffer): number {
+export function nextExpiryMs(view: View, key: Buffer): number {
   const record = view.get(key);
-  const ofFields = record?.kind === 'hash' ? view.fields(key).nextDeathMs : undefined;
-  return Math.min(record?.expireAtMs ?? Number.POSITIVE_INFINITY, ofFields ?? Number.POSITIVE_INFINITY);
+  const fieldExpiryMs = record?.kind === 'hash' ? view.fields(key).nextExpiryMs : undefined;
+  return Math.min(record?.expireAtMs ?? Number.POSITIVE_INFINITY, fieldExpiryMs ?? Number.POSITIVE_INFINITY);
 }
 
 /** Puts the record, or removes the key when the record has expired already. */
-export function putLive(txn: Txn, key: Buffer, record: KeyRecord, nowMs: number): void {
-  if (isDue(record.expireAtMs, nowMs)) txn.delete(key);
+export function putUnlessExpired(txn: Txn, key: Buffer, record: KeyRecord, nowMs: number): void {
+  if (hasExpired(record.expireAtMs, nowMs)) txn.delete(key);
   else txn.put(key, record);
 }

@@ -1,16 +1,16 @@
 /**
  * A Txn for a run that may turn out to change nothing (slot/read-only-fast-path.ts): it reads as a read does, and ends the run as soon as something would change.
  */
-import { NeedsLog, type Txn } from '../model/txn.js';
+import { type Txn, WriteAttempted } from '../model/txn.js';
 import { ReadView } from './view.js';
 
-export class TrialTxn extends ReadView implements Txn {
+export class ReadOnlyTxn extends ReadView implements Txn {
   delete(key: Buffer): boolean {
-    return this.get(key) !== undefined && this.change();
+    return this.get(key) !== undefined && this.abortOnWrite();
   }
 
   copy(from: Buffer): boolean {
-    return this.get(from) !== undefined && this.change();
+    return this.get(from) !== undefined && this.abortOnWrite();
   }
 
   /** Does nothing, as there are no changes to undo. */
@@ -18,53 +18,53 @@ export class TrialTxn extends ReadView implements Txn {
     return () => {};
   }
 
-  followChanges(): undefined {}
+  trackChanges(): undefined {}
 
   put(): never {
-    return this.change();
+    return this.abortOnWrite();
   }
 
   clear(): never {
-    return this.change();
+    return this.abortOnWrite();
   }
 
   editText(): never {
-    return this.change();
+    return this.abortOnWrite();
   }
 
   editFields(): never {
-    return this.change();
+    return this.abortOnWrite();
   }
 
   editSorted(): never {
-    return this.change();
+    return this.abortOnWrite();
   }
 
   editItems(): never {
-    return this.change();
+    return this.abortOnWrite();
   }
 
   editStream(): never {
-    return this.change();
+    return this.abortOnWrite();
   }
 
   editSparseBytes(): never {
-    return this.change();
+    return this.abortOnWrite();
   }
 
   publish(): never {
-    return this.change();
+    return this.abortOnWrite();
   }
 
-  takeOver(): never {
-    return this.change();
+  applyWriteSet(): never {
+    return this.abortOnWrite();
   }
 
   putInternal(): never {
-    return this.change();
+    return this.abortOnWrite();
   }
 
-  private change(): never {
-    throw new NeedsLog();
+  private abortOnWrite(): never {
+    throw new WriteAttempted();
   }
 }

@@ -14,9 +14,9 @@ import { MODULE_KINDS } from '../../util/module-kinds.js';
 import { decodeList } from '../model/list-codec.js';
 import type { KeyRecord } from '../model/txn.js';
 import { isCollection, type LongString } from '../model/value-body.js';
-import type { KeptRecord } from './pool/cached-record.js';
+import type { CompactRecord } from './pool/cached-record.js';
 import {
-  decodeBeside,
+  decodeAfterHead,
   decodeBody,
   decodeLongString,
   encodeBody,
@@ -50,19 +50,19 @@ export interface StateMeta {
   readonly configuration: Configuration;
 }
 
-export function encodeRecord(record: KeptRecord): Buffer {
+export function encodeRecord(record: CompactRecord): Buffer {
   if (typeof record === 'string') return encodeText(record, undefined);
   if (record.kind === 'text') return encodeText(record.text, record.expireAtMs);
-  const expires = record.expireAtMs !== undefined;
-  const short = record.kind === 'string' && Buffer.isBuffer(record.value) ? record.value : undefined;
-  const isLong = record.kind === 'string' && short === undefined;
-  const out = new ByteWriter(short && short.length + 12);
+  const hasExpiry = record.expireAtMs !== undefined;
+  const shortValue = record.kind === 'string' && Buffer.isBuffer(record.value) ? record.value : undefined;
+  const isLong = record.kind === 'string' && shortValue === undefined;
+  const out = new ByteWriter(shortValue && shortValue.length + 12);
   out
     .u8(VERSION)
     .u8(isLong ? LONG_STRING : TYPES.indexOf(record.kind))
-    .u8(expires ? 1 : 0);
+    .u8(hasExpiry ? 1 : 0);
   if (record.expireAtMs !== undefined) out.u64(record.expireAtMs);
-  if (short !== undefined) out.raw(short);
+  if (shortValue !== undefined) out.raw(shortValue);
   else if (record.kind === 'string') encodeLongString(out, record.value as LongString);
   else {
     if ('head' in record) out.latin1(record.head);
@@ -73,8 +73,8 @@ export function encodeRecord(record: KeptRecord): Buffer {
 }
 
 function encodeText(text: string, expireAtMs: number | undefined): Buffer {
-  const headBytes = expireAtMs === undefined ? 3 : 11;
-  const out = Buffer.allocUnsafe(headBytes + text.length);
+  const headerBytes = expireAtMs === undefined ? 3 : 11;
+  const out = Buffer.allocUnsafe(headerBytes + text.length);
   out[0] = VERSION;
   out[1] = TYPES.indexOf('string');
   out[2] = expireAtMs === undefined ? 0 : 1;
@@ -82,7 +82,7 @@ function encodeText(text: string, expireAtMs: number | undefined): Buffer {
     out.writeUInt32BE(Math.floor(expireAtMs / 4294967296), 3);
     out.writeUInt32BE(expireAtMs % 4294967296, 7);
   }
-  out.write(text, headBytes, 'latin1');
+  out.write(text, headerBytes, 'latin1');
   return out;
 }
 
@@ -101,9 +101,9 @@ export function decodeRecord(bytes: Buffer): KeyRecord {
     return { kind, body, expireAtMs };
   }
   const head = input.latin1();
-  const beside = decodeBeside(input, kind);
+  const content = decodeAfterHead(input, kind);
   input.end();
-  return { kind, head, ...beside, expireAtMs } as KeyRecord;
+  return { kind, head, ...content, expireAtMs } as KeyRecord;
 }
 
 export function encodeMeta(meta: StateMeta): Buffer {

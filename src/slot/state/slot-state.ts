@@ -13,43 +13,43 @@
 import type { Engine } from '../../storage/engine/engine.js';
 import { invariant } from '../../util/assert.js';
 import type { InternalChanges, InternalRecords } from '../model/internal-records.js';
-import { nameOf, recordKey } from '../model/key-encoding.js';
+import { recordKey, toKeyName } from '../model/key-encoding.js';
 import type { Interval } from '../model/position.js';
 import { isBefore } from '../model/position.js';
-import type { KeyRecord, ScanPosition, Walk } from '../model/txn.js';
+import type { KeyRecord, ScanPosition, ScanRange } from '../model/txn.js';
 import { BODY_LIMITS, type BodyLimits } from '../model/value-body.js';
 import { KeyLocks } from '../txn/key-locks.js';
 import {
-  type Due,
-  type DueVerdict,
-  EXPIRIES_KEPT,
+  EXPIRY_WINDOW_SIZE,
+  type ExpiryEntry,
+  type ExpiryStatus,
   type ExpiryWindow,
   readExpiries,
 } from './expiry/expiry-window.js';
-import { LongestLived } from './expiry/longest-lived-key.js';
-import { OwnKeys } from './key-ownership.js';
+import { LongestLivedKey } from './expiry/longest-lived-key.js';
+import { KeyOwnership } from './key-ownership.js';
 import {
   type CachedRecord,
+  type CompactRecord,
   cachedBytes,
-  dueOf,
   generationOf,
-  type KeptRecord,
-  keep,
+  nextExpiryOf,
+  toCompactRecord,
 } from './pool/cached-record.js';
 import { DirtyRecords } from './pool/dirty-records.js';
-import { type FrozenPages, type PageOfGeneration, PagePool, type Pinned } from './pool/page-pool.js';
-import type { Evicted } from './pool/pool-stats.js';
+import { type FrozenPages, type PageId, PagePool, type PinSet } from './pool/page-pool.js';
+import type { EvictionResult } from './pool/pool-stats.js';
 import { RecordOrder } from './pool/record-order.js';
-import { loadResident, noResident, type Resident } from './pool/resident.js';
+import { emptyResidentState, loadResidentState, type ResidentState } from './pool/resident.js';
 import { decodeRecord } from './record-codec.js';
-import { KeyNames, type LoadedNames, namesPin } from './scan/scan-index.js';
+import { type LoadedRange, ScanIndex, scanPinName } from './scan/scan-index.js';
 import { Watches } from './watches.js';
 
 /** Options that a slot's state is made with. */
 export interface StateOptions {
   readonly limits: BodyLimits;
   /** Number of expiries in memory. It changes no result. */
-  readonly expiriesKept: number;
+  readonly expiryWindowSize: number;
   /** Whether the table is by range. */
   readonly isByRange: boolean;
   readonly groupId: number;
@@ -57,7 +57,7 @@ export interface StateOptions {
 
 const DEFAULT_OPTIONS: StateOptions = {
   limits: BODY_LIMITS,
-  expiriesKept: EXPIRIES_KEPT,
+  expiryWindowSize: EXPIRY_WINDOW_SIZE,
   isByRange: false,
   groupId: 0,
 };
@@ -77,10 +77,10 @@ export class SlotState {
   readonly watches = new Watches();
   readonly locks = new KeyLocks();
   /** The part of the table's keys that it has. */
-  readonly own = new OwnKeys();
-  readonly longestLived = new LongestLived();
+  readonly ownership = new KeyOwnership();
+  readonly longestLived = new LongestLivedKey();
   readonly order: RecordOrder;
-  readonly names: KeyNames;
+  readonly scanIndex: ScanIndex;
   readonly cachedRecords = new Map<string, CachedRecord>();
   private dirty: DirtyRecords;
   private frozen: FrozenState | undefined;
@@ -93,9 +93,9 @@ export class SlotState {
   keys: number;
   private recordsBytes = 0;
   /** Changes whenever the engine's content may have changed, which invalidates loads under way. (Not the generation of a large key.) */
-  generation = 0;
+  engineVersion = 0;
   /** Counts calls of `freeze`. Until it changes, the engine gets no change of this state that is applied later than now. */
-  freezes = 0;
+  freezeCount = 0;
   readonly options: StateOptions;
 
   constructor(
@@ -106,19 +106,19 @@ export class SlotState {
     options: Partial<StateOptions> = {},
   ) {
     this.options = { ...DEFAULT_OPTIONS, ...options };
-    const { expiriesKept, isByRange, groupId } = this.options;
+    const { expiryWindowSize, isByRange, groupId } = this.options;
     this.order = new RecordOrder(isByRange, groupId);
-    this.names = new KeyNames(isByRange);
+    this.scanIndex = new ScanIndex(isByRange);
     this.dirty = new DirtyRecords(isByRange);
-    ({ expiry: this.expiry, internal: this.internal } = noResident(expiriesKept));
+    ({ expiry: this.expiry, internal: this.internal } = emptyResidentState(expiryWindowSize));
     this.complete = existing === undefined || existing.keys === 0;
     this.keys = existing?.keys ?? 0;
   }
 
   /** The positions of the keys that this state owns. It is empty once the slot has been merged into another. */
   get range(): Interval {
-    const all = this.own.all ?? this.order.whole;
-    return this.own.mergeTarget?.hasAll ? { from: all.from, to: all.from } : all;
+    const interval = this.ownership.currentInterval ?? this.order.tableInterval;
+    return this.ownership.mergeTarget?.isComplete ? { from: interval.from, to: interval.from } : interval;
   }
 
   get dirtyBytes(): number {
@@ -132,46 +132,46 @@ export class SlotState {
   }
 
   get poolBytes(): number {
-    return this.recordsBytes + this.pages.bytes + this.names.bytes;
+    return this.recordsBytes + this.pages.bytes + this.scanIndex.bytes;
   }
 
   /** Whether every existing key has a cached record: then nothing needs to be loaded. */
-  get holdsAll(): boolean {
+  get isFullyCached(): boolean {
     return this.complete;
   }
 
   get hasUnwritten(): boolean {
-    const isMoved = this.abandoned.length > 0;
-    return this.dirty.size > 0 || isMoved || this.pages.hasUnwritten || this.internal.hasUnwritten;
+    const hasNewId = this.abandoned.length > 0;
+    return this.dirty.size > 0 || hasNewId || this.pages.hasUnwritten || this.internal.hasUnwritten;
   }
 
   /** Loads the part that is always in memory. Called once, before anything else. */
   async open(): Promise<void> {
-    this.keepResident(await loadResident(this.engine, this.stateId, this.options.expiriesKept));
+    this.setResident(await loadResidentState(this.engine, this.stateId, this.options.expiryWindowSize));
   }
 
   /** State ids that the engine may still point to or hold, once this state is replaced. */
-  get leftBehind(): readonly number[] {
+  get obsoleteStateIds(): readonly number[] {
     const { frozen } = this;
-    const ofFrozen = frozen === undefined ? [] : [...frozen.abandonedStateIds, frozen.stateId];
-    return [...new Set([...ofFrozen, ...this.abandoned, this.stateId])];
+    const frozenIds = frozen === undefined ? [] : [...frozen.abandonedStateIds, frozen.stateId];
+    return [...new Set([...frozenIds, ...this.abandoned, this.stateId])];
   }
 
   /** An id for a state that is empty at first. */
-  freshId(): number {
+  allocateStateId(): number {
     return this.newStateId();
   }
 
   /** Replaces the state: the engine has another one now, or an older one, and nothing in memory is valid any more. */
-  replace(stateId: number, keys: number, resident: Resident): void {
+  replace(stateId: number, keys: number, resident: ResidentState): void {
     invariant(this.frozen === undefined, 'a frozen state is replaced', { stateId });
     this.watches.clear();
-    this.forget();
+    this.clearCaches();
     this.abandoned = [];
     this.stateId = stateId;
     this.keys = keys;
     this.complete = keys === 0;
-    this.keepResident(resident);
+    this.setResident(resident);
   }
 
   /** The cached record, `absent` where the key is known not to exist, undefined where only the engine knows. */
@@ -185,89 +185,99 @@ export class SlotState {
    * Publishes a change. The key's presence must be known (see `find`). The key's former generation is retired, unless a key that the same
    * run wrote still has it: then it is in `kept`.
    */
-  publish(name: string, record: KeyRecord | undefined, kept: ReadonlySet<string> = NO_NAMES): void {
-    const before = this.cachedRecords.get(name);
-    invariant(before !== undefined || this.complete, 'published over an unknown record', { name });
-    if (before?.record === undefined && record === undefined) return;
-    if (this.watches.readers.isInUse) this.watches.readers.changed(name);
-    const generation = generationOf(before?.record);
-    if (generation && !kept.has(generation.name)) this.pages.retire(generation);
-    const own = record && keep(record);
-    const cached = this.order.record(before?.name ?? name, own, before?.storedExpireAtMs, before);
-    this.keys += (record === undefined ? 0 : 1) - (before?.record === undefined ? 0 : 1);
-    this.longestLived.changed(cached.name, record);
-    const dueMs = dueOf(record);
+  publish(
+    name: string,
+    record: KeyRecord | undefined,
+    liveGenerations: ReadonlySet<string> = NO_NAMES,
+  ): void {
+    const previous = this.cachedRecords.get(name);
+    invariant(previous !== undefined || this.complete, 'published over an unknown record', { name });
+    if (previous?.record === undefined && record === undefined) return;
+    if (this.watches.trackedKeys.isInUse) this.watches.trackedKeys.invalidate(name);
+    const generation = generationOf(previous?.record);
+    if (generation && !liveGenerations.has(generation.name)) this.pages.retire(generation);
+    const compact = record && toCompactRecord(record);
+    const cached = this.order.createRecord(
+      previous?.name ?? name,
+      compact,
+      previous?.storedExpireAtMs,
+      previous,
+    );
+    this.keys += (record === undefined ? 0 : 1) - (previous?.record === undefined ? 0 : 1);
+    this.longestLived.onKeyChanged(cached.name, record);
+    const dueMs = nextExpiryOf(record);
     if (dueMs !== undefined) {
       this.usesExpiry = true;
-      this.expiry.added({ expireAtMs: dueMs, name });
+      this.expiry.add({ expireAtMs: dueMs, name });
     }
-    this.recordsBytes += cachedBytes(cached) - (before ? cachedBytes(before) : 0);
+    this.recordsBytes += cachedBytes(cached) - (previous ? cachedBytes(previous) : 0);
     this.cachedRecords.set(name, cached);
-    this.dirty.put(cached, before);
-    if (this.names.bytes > 0) this.names.changed(cached, before);
-    this.own.survey?.changed(before, cached);
-    this.order.written?.saw(name);
+    this.dirty.put(cached, previous);
+    if (this.scanIndex.bytes > 0) this.scanIndex.onKeyChanged(cached, previous);
+    this.ownership.splitKeyCounter?.onKeyChanged(previous, cached);
+    this.order.writeSampler?.observe(name);
   }
 
   /** Removes every key at once; the data on disk is removed later. */
   clear(): void {
     this.abandoned.push(this.stateId);
     this.stateId = this.newStateId();
-    this.watches.emptied((name) => this.find(name) === 'absent');
-    this.forget();
+    this.watches.onFlush((name) => this.find(name) === 'absent');
+    this.clearCaches();
     this.keys = 0;
     this.complete = true;
     this.expiry.clear();
     this.longestLived.clear();
-    this.internal.moved();
+    this.internal.markAllDirty();
   }
 
   /** Whether the key still has this expiry. For a locked key the entry counts as stale: it is added again when the lock is released. */
-  judgeDue = ({ name, expireAtMs }: Due): DueVerdict => {
+  classifyExpiry = ({ name, expireAtMs }: ExpiryEntry): ExpiryStatus => {
     if (this.locks.isHeld(name)) return 'stale';
     const cached = this.cachedRecords.get(name);
     if (cached === undefined) return this.complete ? 'stale' : 'unknown';
-    return dueOf(cached.record) === expireAtMs ? 'due' : 'stale';
+    return nextExpiryOf(cached.record) === expireAtMs ? 'due' : 'stale';
   };
 
   /** Brings records into memory; a key that got a cached record meanwhile keeps it. */
   async load(keys: readonly Buffer[]): Promise<void> {
     const stateId = this.stateId;
-    const generation = this.generation;
-    const missing = keys.filter((key) => !this.cachedRecords.has(nameOf(key)));
-    const engineKeys = missing.map((key) => recordKey(stateId, this.order.placeOf(key), key));
+    const engineVersion = this.engineVersion;
+    const missing = keys.filter((key) => !this.cachedRecords.has(toKeyName(key)));
+    const engineKeys = missing.map((key) => recordKey(stateId, this.order.hashesOf(key), key));
     const values = await this.engine.getMany(engineKeys);
     // A checkpoint ended or the state was replaced meanwhile: what was read may be older than a record that was written and evicted since.
-    if (stateId !== this.stateId || generation !== this.generation) return;
+    if (stateId !== this.stateId || engineVersion !== this.engineVersion) return;
     missing.forEach((key, i) => {
-      const name = nameOf(key);
+      const name = toKeyName(key);
       if (this.cachedRecords.has(name)) return;
       const record = values[i] && decodeRecord(values[i]);
-      this.install(name, record && keep(record), dueOf(record));
+      this.cacheLoaded(name, record && toCompactRecord(record), nextExpiryOf(record));
     });
   }
 
   /** Like `load`, for pages; returns how many bytes were added. */
-  loadPages(needs: readonly PageOfGeneration[]): Promise<number> {
-    const { stateId, generation } = this;
-    const still = (): boolean => stateId === this.stateId && generation === this.generation;
-    return this.pages.load(this.engine, stateId, needs, still);
+  loadPages(needs: readonly PageId[]): Promise<number> {
+    const { stateId, engineVersion } = this;
+    const isStillValid = (): boolean => stateId === this.stateId && engineVersion === this.engineVersion;
+    return this.pages.load(this.engine, stateId, needs, isStillValid);
   }
 
   /** Brings the next part of the expiry index into memory. */
   async loadExpiries(): Promise<void> {
-    const { stateId, generation, expiry } = this;
+    const { stateId, engineVersion, expiry } = this;
     const { horizon } = expiry;
     if (horizon === undefined) return;
-    const { part, next } = await readExpiries(this.engine, stateId, horizon, expiry.kept);
+    const { part, next } = await readExpiries(this.engine, stateId, horizon, expiry.windowSize);
     // A checkpoint that ended meanwhile may have written expiries that `part` lacks. And if the horizon has moved, another part is needed.
-    if (stateId !== this.stateId || generation !== this.generation || horizon !== expiry.horizon) return;
+    if (stateId !== this.stateId || engineVersion !== this.engineVersion || horizon !== expiry.horizon)
+      return;
     expiry.extend(part, next, this.unwrittenExpiries());
   }
 
-  private *unwrittenExpiries(): Iterable<Due> {
+  private *unwrittenExpiries(): Iterable<ExpiryEntry> {
     for (const { name, record } of this.unwritten()) {
-      const dueMs = dueOf(record);
+      const dueMs = nextExpiryOf(record);
       if (dueMs !== undefined) yield { expireAtMs: dueMs, name };
     }
   }
@@ -275,7 +285,7 @@ export class SlotState {
   /** Freezes everything dirty, to be written by one checkpoint. */
   freeze(): FrozenState {
     invariant(this.frozen === undefined, 'two freezes of one state');
-    this.freezes++;
+    this.freezeCount++;
     const { stateId, abandoned: abandonedStateIds, dirty: cachedRecords } = this;
     const internal = this.internal.freeze();
     this.frozen = { stateId, abandonedStateIds, cachedRecords, pages: this.pages.freeze(), internal };
@@ -295,32 +305,32 @@ export class SlotState {
     const { frozen } = this;
     invariant(frozen !== undefined, 'thaw without freeze');
     this.frozen = undefined;
-    this.generation++;
+    this.engineVersion++;
     this.pages.thaw();
     if (frozen.stateId !== this.stateId) return;
     for (const written of frozen.cachedRecords) {
       // Most writes change no expiry, and then the lookup would change nothing.
-      if (written.record !== undefined && written.storedExpireAtMs === dueOf(written.record)) continue;
+      if (written.record !== undefined && written.storedExpireAtMs === nextExpiryOf(written.record)) continue;
       const current = this.cachedRecords.get(written.name);
       if (current === undefined) continue;
-      current.storedExpireAtMs = dueOf(written.record);
+      current.storedExpireAtMs = nextExpiryOf(written.record);
       // Removed keys are forgotten when their absence is known anyway.
       if (current === written && written.record === undefined && this.complete) this.drop(current);
     }
   }
 
   /** Drops names, clean cached records and pages, each in proportion, until the pool holds at most `bytes` or `most` are dropped. */
-  evict(bytes: number, pinned: Pinned = NO_NAMES, most = Number.POSITIVE_INFINITY): Evicted {
-    if (this.poolBytes <= bytes) return { records: 0, pages: 0, isCut: false };
+  evict(bytes: number, pinned: PinSet = NO_NAMES, limit = Number.POSITIVE_INFINITY): EvictionResult {
+    if (this.poolBytes <= bytes) return { records: 0, pages: 0, hasMore: false };
     const pagesBytes = Math.floor((this.pages.bytes * bytes) / this.poolBytes);
-    this.names.evict(Math.floor((this.names.bytes * bytes) / this.poolBytes), pinned);
-    const { pages, isCut } = this.pages.evict(pagesBytes, pinned, most);
+    this.scanIndex.evict(Math.floor((this.scanIndex.bytes * bytes) / this.poolBytes), pinned);
+    const { pages, hasMore } = this.pages.evict(pagesBytes, pinned, limit);
     let records = 0;
-    let left = isCut ? 0 : this.cachedRecords.size;
+    let remaining = hasMore ? 0 : this.cachedRecords.size;
     for (const cached of this.cachedRecords.values()) {
       // Stop when no clean record is left: otherwise every load would search all records in vain.
-      const clean = this.recordsBytes - this.unwrittenRecordBytes;
-      if (this.poolBytes <= bytes || pages + records >= most || clean <= 0 || left-- === 0) break;
+      const cleanBytes = this.recordsBytes - this.unwrittenRecordBytes;
+      if (this.poolBytes <= bytes || pages + records >= limit || cleanBytes <= 0 || remaining-- === 0) break;
       if (pinned.has(cached.name) || this.dirty.has(cached) || this.frozen?.cachedRecords.has(cached)) {
         // Move it to the end of the map, so that the next search doesn't meet it again.
         this.cachedRecords.delete(cached.name);
@@ -331,7 +341,7 @@ export class SlotState {
       records++;
       if (cached.record !== undefined) this.complete = false;
     }
-    return { records, pages, isCut: isCut || pages + records >= most };
+    return { records, pages, hasMore: hasMore || pages + records >= limit };
   }
 
   private get unwrittenRecordBytes(): number {
@@ -353,8 +363,10 @@ export class SlotState {
   }
 
   /** Ends a walk early enough to include only about `count` unwritten records: merging them with the engine's rows takes time, too. */
-  endOfUnwritten(count: number, { from, to }: Walk): ScanPosition | undefined {
-    const ends = [this.dirty, this.frozen?.cachedRecords].map((one) => one?.positionBehind(count, from));
+  limitScanEnd(count: number, { from, to }: ScanRange): ScanPosition | undefined {
+    const ends = [this.dirty, this.frozen?.cachedRecords].map((records) =>
+      records?.positionAfter(count, from),
+    );
     return ends.reduce(
       (end, other) => (end === undefined || (other && isBefore(other, end)) ? other : end),
       to,
@@ -362,31 +374,35 @@ export class SlotState {
   }
 
   /** Adds loaded names. `walk` is the walk that lacked them. */
-  addNames(loaded: LoadedNames, walk: Walk): void {
-    this.names.add(loaded, namesPin(walk), this.unwritten(loaded.from, loaded.to));
+  addScanRange(loaded: LoadedRange, scanRange: ScanRange): void {
+    this.scanIndex.add(loaded, scanPinName(scanRange), this.unwritten(loaded.from, loaded.to));
   }
 
-  private keepResident({ expiry, internal }: Resident): void {
+  private setResident({ expiry, internal }: ResidentState): void {
     this.expiry = expiry;
     this.usesExpiry ||= expiry.nextMs !== Number.POSITIVE_INFINITY;
     this.internal = internal;
-    this.own.read(internal);
-    this.locks.restart(internal);
+    this.ownership.load(internal);
+    this.locks.reload(internal);
   }
 
-  private forget(): void {
-    this.own.survey?.end();
+  private clearCaches(): void {
+    this.ownership.splitKeyCounter?.cancel();
     this.cachedRecords.clear();
     this.dirty = new DirtyRecords(this.order.isByRange);
     this.recordsBytes = 0;
-    this.names.forget();
-    this.pages.forget();
-    this.generation++;
+    this.scanIndex.clear();
+    this.pages.clear();
+    this.engineVersion++;
   }
 
-  private install(name: string, record: KeptRecord | undefined, stored: number | undefined): void {
+  private cacheLoaded(
+    name: string,
+    record: CompactRecord | undefined,
+    storedExpireAtMs: number | undefined,
+  ): void {
     if (this.complete && record === undefined) return;
-    const cached = this.order.record(name, record, stored);
+    const cached = this.order.createRecord(name, record, storedExpireAtMs);
     this.cachedRecords.set(name, cached);
     this.recordsBytes += cachedBytes(cached);
   }

@@ -6,62 +6,62 @@
  */
 import { minOf } from '../../util/lists.js';
 import type { ModuleKind } from '../../util/module-kinds.js';
-import { keyOf, nameOf } from '../model/key-encoding.js';
-import { hasKey, isBefore } from '../model/position.js';
+import { fromKeyName, toKeyName } from '../model/key-encoding.js';
+import { containsKey, isBefore } from '../model/position.js';
 import {
-  ForeignKeys,
+  CrossSlotAccess,
   type KeyRecord,
   PageFault,
   type PageNeed,
   type RowsKind,
   type ScanPage,
   type ScanPosition,
+  type ScanRange,
   type View,
-  type Walk,
 } from '../model/txn.js';
 import type { BodyLimits, Generation } from '../model/value-body.js';
 import type { Fields, Items, Sorted, SparseBytes, Stream, Text } from '../model/value-handles.js';
 import type { PageNumber, TreePage } from '../tree/tree.js';
-import type { Due } from './expiry/expiry-window.js';
-import { isDue, nextDeathMs } from './keyspace.js';
+import type { ExpiryEntry } from './expiry/expiry-window.js';
+import { hasExpired, nextExpiryMs } from './keyspace.js';
 import {
   type CachedRecord,
+  type CompactRecord,
   expiryOf,
-  type KeptRecord,
-  kindOf,
-  textOf,
+  recordKind,
+  shortStringOf,
   toKeyRecord,
 } from './pool/cached-record.js';
-import type { PageOfGeneration } from './pool/page-pool.js';
-import type { FoundPage } from './scan/scan-index.js';
-import type { Found } from './scan/scan-index-block.js';
-import type { RunRanges } from './scan/scan-index-loader.js';
+import type { PageId } from './pool/page-pool.js';
+import type { ScanIndexPage } from './scan/scan-index.js';
+import type { ScanEntry } from './scan/scan-index-block.js';
+import type { ReadonlyLoadProgress } from './scan/scan-index-loader.js';
 import type { SlotState } from './slot-state.js';
 import { readFields, readItems, readSorted } from './values/collection-handles.js';
 import type { PageReader } from './values/paged-collections.js';
 import { readSparseBytes } from './values/sparse-bytes.js';
-import { isSparse, ZEROS } from './values/sparse-pages.js';
+import { isSparse, ZERO_PAGE } from './values/sparse-pages.js';
 import { readStream } from './values/stream-handles.js';
-import { pagesOfTexts, readText } from './values/string-handles.js';
-import { untilMsOf } from './watches.js';
-import { rowsAt } from './write-set.js';
+import { pagesOfLongStrings, readText } from './values/string-handles.js';
+import { tokenExpiryMs } from './watches.js';
+import { readRows } from './write-set.js';
 
 /** A read of fewer entries ends before peers notice the node's silence. */
 const LONG_READ_ENTRIES = 50_000;
-const NOTHING: FoundPage = { rows: [], next: undefined };
+const EMPTY_PAGE: ScanIndexPage = { rows: [], next: undefined };
 
 export abstract class BaseView implements View, PageReader {
-  private namedKey: Buffer | undefined;
-  private name = '';
+  private lastKey: Buffer | undefined;
+  private lastKeyName = '';
   /** Entries of collections that this run walks through. */
   protected entriesRead = 0;
-  /** True within `blindly`: stored keys count as absent. */
-  private isBlind = false;
+  /** True within `dryRun`: stored keys count as absent. */
+  private isDryRun = false;
 
   constructor(
     protected readonly state: SlotState,
     readonly nowMs: number,
-    private readonly ranges: RunRanges,
+    private readonly progress: ReadonlyLoadProgress,
   ) {}
 
   abstract get(key: Buffer): KeyRecord | undefined;
@@ -69,74 +69,84 @@ export abstract class BaseView implements View, PageReader {
   /** The run's unpublished changes, which a scan merges in; undefined if there are none. */
   protected abstract overlay(): Iterable<CachedRecord> | undefined;
   /** True when the run has cleared the slot: it sees only its own changes. */
-  protected abstract readonly hidesStored: boolean;
+  protected abstract readonly isCleared: boolean;
   /** Called when an expired key was met. */
-  protected abstract metDead(key: Buffer, expireAtMs: number): void;
-  abstract metDeadFields(diedMs: number): void;
+  protected abstract onExpiredKey(key: Buffer, expireAtMs: number): void;
+  abstract onExpiredFields(expiredAtMs: number): void;
 
   shortText(_key: Buffer): string | undefined {
     return undefined;
   }
 
   prefetch(keys: readonly Buffer[]): void {
-    if (this.isBlind || this.state.holdsAll) return;
+    if (this.isDryRun || this.state.isFullyCached) return;
     const needs: PageNeed[] = [];
-    for (const key of keys) if (this.unknown(key)) needs.push({ kind: 'record', key });
+    for (const key of keys) if (this.needsLoad(key)) needs.push({ kind: 'record', key });
     if (needs.length > 0) throw new PageFault(needs);
   }
 
   watch(keys: readonly Buffer[]): string {
     this.prefetch(keys);
-    return this.state.watches.watch(keys.map(nameOf), minOf(keys.map((key) => nextDeathMs(this, key))));
+    return this.state.watches.watch(keys.map(toKeyName), minOf(keys.map((key) => nextExpiryMs(this, key))));
   }
 
-  mark(keys: readonly Buffer[]): string {
+  takeReadVersion(keys: readonly Buffer[]): string {
     const untilMs = keys.reduce(
-      (first, key) => Math.min(first, nextDeathMs(this, key)),
+      (first, key) => Math.min(first, nextExpiryMs(this, key)),
       Number.POSITIVE_INFINITY,
     );
-    return `${this.state.watches.mark()}:${untilMs}`;
+    return `${this.state.watches.takeReadVersion()}:${untilMs}`;
   }
 
-  isUnchanged(keys: readonly Buffer[], mark: string): boolean {
+  isUnchanged(keys: readonly Buffer[], readVersion: string): boolean {
     const { watches, locks } = this.state;
-    const names = keys.map(nameOf);
+    const names = keys.map(toKeyName);
     return (
-      this.nowMs < untilMsOf(mark) &&
-      watches.marks.isUnchanged(names, mark) &&
-      (locks.isEmpty || !names.some((name) => locks.isHidden(name)))
+      this.nowMs < tokenExpiryMs(readVersion) &&
+      watches.readVersions.isUnchanged(names, readVersion) &&
+      (locks.isEmpty || !names.some((name) => locks.blocksRead(name)))
     );
   }
 
-  isQuiet(mark: string, unit: string): boolean {
-    return this.state.watches.marks.isUnchanged(undefined, mark) && !this.state.locks.hidesAny(unit);
+  isSlotUnchanged(readVersion: string, txnId: string): boolean {
+    return (
+      this.state.watches.readVersions.isUnchanged(undefined, readVersion) &&
+      !this.state.locks.hasOtherExclusiveLocks(txnId)
+    );
   }
 
   get isByRange(): boolean {
     return this.state.order.isByRange;
   }
 
-  scan(walk: Walk): ScanPage {
-    if (this.isBlind) return { keys: [], next: undefined };
-    const page = this.hidesStored ? NOTHING : this.state.names.read(walk);
-    if ('missing' in page) throw new PageFault([{ kind: 'range', walk: page.missing }]);
+  scan(scanRange: ScanRange): ScanPage {
+    if (this.isDryRun) return { keys: [], next: undefined };
+    const page = this.isCleared ? EMPTY_PAGE : this.state.scanIndex.read(scanRange);
+    if ('missing' in page) throw new PageFault([{ kind: 'range', scanRange: page.missing }]);
     const overlay = this.overlay();
-    return this.pageOf(overlay === undefined ? page.rows : this.merge(page, walk, overlay), page.next, walk);
+    return this.buildScanPage(
+      overlay === undefined ? page.rows : this.merge(page, scanRange, overlay),
+      page.next,
+      scanRange,
+    );
   }
 
   longLivedKey(): Buffer | undefined {
-    const { longestLived, own } = this.state;
-    const key = longestLived.name === undefined ? undefined : keyOf(longestLived.name);
+    const { longestLived, ownership } = this.state;
+    const key = longestLived.name === undefined ? undefined : fromKeyName(longestLived.name);
     // A split may have moved the key to another slot.
-    return key !== undefined && (own.all === undefined || hasKey(own.all, key)) ? key : undefined;
+    return key !== undefined &&
+      (ownership.currentInterval === undefined || containsKey(ownership.currentInterval, key))
+      ? key
+      : undefined;
   }
 
-  cursorOf(name: string): number {
-    return this.state.order.cursors.of(name);
+  cursorForName(name: string): number {
+    return this.state.order.cursors.cursorFor(name);
   }
 
-  nameOfCursor(cursor: number): string | undefined {
-    return this.state.order.cursors.find(cursor);
+  nameForCursor(cursor: number): string | undefined {
+    return this.state.order.cursors.nameFor(cursor);
   }
 
   text(key: Buffer): Text {
@@ -144,13 +154,15 @@ export abstract class BaseView implements View, PageReader {
   }
 
   prefetchTexts(keys: readonly Buffer[]): void {
-    const missing = pagesOfTexts(this, keys).filter((at) => this.pageAt(at) === undefined);
-    if (missing.length > 0) throw new PageFault(missing.map((at) => ({ kind: 'page', ...at })));
+    const missing = pagesOfLongStrings(this, keys).filter((pageId) => this.pageAt(pageId) === undefined);
+    if (missing.length > 0) throw new PageFault(missing.map((pageId) => ({ kind: 'page', ...pageId })));
   }
 
   prefetchMembers(keys: readonly Buffer[]): void {
     // The first step of a walk over all of a collection loads it, a level of its tree at a time.
-    const needs = keys.flatMap((key) => needsOf(() => this.membersAt(key)?.all()[Symbol.iterator]().next()));
+    const needs = keys.flatMap((key) =>
+      collectNeeds(() => this.membersAt(key)?.all()[Symbol.iterator]().next()),
+    );
     if (needs.length > 0) throw new PageFault(needs);
   }
 
@@ -180,21 +192,21 @@ export abstract class BaseView implements View, PageReader {
     return readSparseBytes(this, key, kind);
   }
 
-  claim(keys: readonly Buffer[] | 'all'): void {
-    claimKeys(this.state, keys);
+  claimKeys(keys: readonly Buffer[] | 'all'): void {
+    requireLocalKeys(this.state, keys);
   }
 
-  blindly<Result>(run: () => Result): Result {
-    this.isBlind = true;
+  dryRun<Result>(run: () => Result): Result {
+    this.isDryRun = true;
     try {
       return run();
     } finally {
-      this.isBlind = false;
+      this.isDryRun = false;
     }
   }
 
   rows(names: readonly Buffer[]): readonly (Buffer | undefined)[] {
-    return rowsAt(this, names);
+    return readRows(this, names);
   }
 
   internal(name: string): Buffer | undefined {
@@ -202,30 +214,30 @@ export abstract class BaseView implements View, PageReader {
   }
 
   internalNames(prefix: string): readonly string[] {
-    return [...this.state.internal.namesFrom(prefix)].sort();
+    return [...this.state.internal.namesWithPrefix(prefix)].sort();
   }
 
   internalBytes(prefix: string): number {
-    return this.state.internal.bytesFrom(prefix);
+    return this.state.internal.bytesWithPrefix(prefix);
   }
 
   get limits(): BodyLimits {
     return this.state.options.limits;
   }
 
-  readPage(at: PageOfGeneration): TreePage {
-    const page = this.pageAt(at) ?? this.zerosAt(at);
-    if (page === undefined) throw new PageFault([{ kind: 'page', ...at }]);
+  readPage(pageId: PageId): TreePage {
+    const page = this.pageAt(pageId) ?? this.zeroPageAt(pageId);
+    if (page === undefined) throw new PageFault([{ kind: 'page', ...pageId }]);
     return page;
   }
 
   /** A page of zeros, for a page that was never written in a generation that is wholly in memory. */
-  private zerosAt({ generation, page }: PageOfGeneration): TreePage | undefined {
-    return isSparse(page) && this.holdsAll(generation) ? ZEROS : undefined;
+  private zeroPageAt({ generation, page }: PageId): TreePage | undefined {
+    return isSparse(page) && this.isFullyCached(generation) ? ZERO_PAGE : undefined;
   }
 
-  holdsAll(generation: Generation): boolean {
-    return this.state.pages.holdsAll(generation);
+  isFullyCached(generation: Generation): boolean {
+    return this.state.pages.isFullyCached(generation);
   }
 
   prefetchPages(generation: Generation, pages: readonly PageNumber[]): void {
@@ -235,126 +247,135 @@ export abstract class BaseView implements View, PageReader {
 
   willRead(entries: number): void {
     this.entriesRead += entries;
-    const { announcedEntries = Number.POSITIVE_INFINITY } = this.ranges;
+    const { announcedEntries = Number.POSITIVE_INFINITY } = this.progress;
     if (this.entriesRead >= LONG_READ_ENTRIES && this.entriesRead > announcedEntries)
       throw new PageFault([{ kind: 'silence', entries: this.entriesRead }]);
   }
 
   /** Handlers ask for one key several times, by the same Buffer: its name is made, and hashed, once. */
-  protected nameOf(key: Buffer): string {
-    if (key !== this.namedKey) {
-      this.namedKey = key;
-      this.name = nameOf(key);
+  protected keyName(key: Buffer): string {
+    if (key !== this.lastKey) {
+      this.lastKey = key;
+      this.lastKeyName = toKeyName(key);
     }
-    return this.name;
+    return this.lastKeyName;
   }
 
   /** Undefined when memory lacks the page. */
-  protected pageAt(at: PageOfGeneration): TreePage | undefined {
-    return this.state.pages.find(at);
+  protected pageAt(pageId: PageId): TreePage | undefined {
+    return this.state.pages.find(pageId);
   }
 
-  protected unknown(key: Buffer): boolean {
-    return this.state.find(this.nameOf(key)) === undefined;
+  protected needsLoad(key: Buffer): boolean {
+    return this.state.find(this.keyName(key)) === undefined;
   }
 
-  protected stored(key: Buffer, name: string): KeptRecord | undefined {
-    if (this.isBlind) return undefined;
+  protected storedRecord(key: Buffer, name: string): CompactRecord | undefined {
+    if (this.isDryRun) return undefined;
     const cached = this.state.find(name);
     if (cached === undefined) throw new PageFault([{ kind: 'record', key }]);
     return cached === 'absent' ? undefined : cached.record;
   }
 
-  protected isPast(expireAtMs: number | undefined): expireAtMs is number {
+  protected isExpired(expireAtMs: number | undefined): expireAtMs is number {
     return expireAtMs !== undefined && expireAtMs <= this.nowMs;
   }
 
   /** Merges the stored page with this run's changes, in the order of the walk. */
-  private merge({ rows, next }: FoundPage, walk: Walk, overlay: Iterable<CachedRecord>): readonly Found[] {
-    const { isBackwards } = walk;
-    const from = isBackwards ? (next ?? walk.from) : walk.from;
-    const to = isBackwards ? walk.to : (next ?? walk.to);
-    const found = new Map(rows.map((row) => [nameOf(row.key), row]));
+  private merge(
+    { rows, next }: ScanIndexPage,
+    scanRange: ScanRange,
+    overlay: Iterable<CachedRecord>,
+  ): readonly ScanEntry[] {
+    const { isBackwards } = scanRange;
+    const from = isBackwards ? (next ?? scanRange.from) : scanRange.from;
+    const to = isBackwards ? scanRange.to : (next ?? scanRange.to);
+    const entries = new Map(rows.map((row) => [toKeyName(row.key), row]));
     for (const cached of overlay) {
       const { name, record } = cached;
       const position = this.state.order.positionOf(cached);
       if (isBefore(position, from) || (to !== undefined && !isBefore(position, to))) continue;
-      if (record === undefined) found.delete(name);
+      if (record === undefined) entries.delete(name);
       else
-        found.set(name, { position, key: keyOf(name), kind: kindOf(record), expireAtMs: expiryOf(record) });
+        entries.set(name, {
+          position,
+          key: fromKeyName(name),
+          kind: recordKind(record),
+          expireAtMs: expiryOf(record),
+        });
     }
-    const inOrder = [...found.values()].sort(this.isByRange ? byName : byHash);
-    return isBackwards ? inOrder.reverse() : inOrder;
+    const sorted = [...entries.values()].sort(this.isByRange ? compareByName : compareByHash);
+    return isBackwards ? sorted.reverse() : sorted;
   }
 
-  private pageOf(
-    found: readonly Found[],
+  private buildScanPage(
+    entries: readonly ScanEntry[],
     pageNext: ScanPosition | undefined,
-    { count, isBackwards }: Walk,
+    { count, isBackwards }: ScanRange,
   ): ScanPage {
-    const keys: Found[] = [];
+    const keys: ScanEntry[] = [];
     let previous: ScanPosition | undefined;
-    for (const one of found) {
-      const { key, expireAtMs, position } = one;
+    for (const entry of entries) {
+      const { key, expireAtMs, position } = entry;
       if (keys.length >= count && position !== previous)
         return { keys, next: isBackwards ? previous : position };
       previous = position;
-      if (this.isPast(expireAtMs)) this.metDead(key, expireAtMs);
-      else keys.push(one);
+      if (this.isExpired(expireAtMs)) this.onExpiredKey(key, expireAtMs);
+      else keys.push(entry);
     }
     return { keys, next: pageNext };
   }
 }
 
-function byHash(one: Found, other: Found): number {
-  const apart = (one.position as number) - (other.position as number);
-  return apart || Buffer.compare(one.key, other.key);
+function compareByHash(a: ScanEntry, b: ScanEntry): number {
+  const difference = (a.position as number) - (b.position as number);
+  return difference || Buffer.compare(a.key, b.key);
 }
 
-function byName(one: Found, other: Found): number {
-  return isBefore(one.position, other.position) ? -1 : 1;
+function compareByName(a: ScanEntry, b: ScanEntry): number {
+  return isBefore(a.position, b.position) ? -1 : 1;
 }
 
 export class ReadView extends BaseView {
-  protected override readonly hidesStored = false;
+  protected override readonly isCleared = false;
   /** Keys that the handler found and missed; several accesses to one key in a row count once. */
-  found = 0;
-  missed = 0;
-  private lookedFor: Buffer | undefined;
+  hits = 0;
+  misses = 0;
+  private lastCountedKey: Buffer | undefined;
 
-  /** `stampedMs` is the time of the last entry applied. Keys that were due by then have expired on every replica, removed or not. */
+  /** `lastStampMs` is the time of the last entry applied. Keys that were due by then have expired on every replica, removed or not. */
   constructor(
     state: SlotState,
     nowMs: number,
-    ranges: RunRanges,
-    private readonly stampedMs: number,
+    progress: ReadonlyLoadProgress,
+    private readonly lastStampMs: number,
   ) {
-    super(state, nowMs, ranges);
+    super(state, nowMs, progress);
   }
 
   get(key: Buffer): KeyRecord | undefined {
-    const record = this.live(key);
+    const record = this.liveRecord(key);
     return record === undefined ? undefined : toKeyRecord(record);
   }
 
   override shortText(key: Buffer): string | undefined {
-    const record = this.live(key);
-    return record === undefined ? undefined : textOf(record);
+    const record = this.liveRecord(key);
+    return record === undefined ? undefined : shortStringOf(record);
   }
 
-  private live(key: Buffer): KeptRecord | undefined {
-    const record = this.stored(key, this.nameOf(key));
+  private liveRecord(key: Buffer): CompactRecord | undefined {
+    const record = this.storedRecord(key, this.keyName(key));
     const expireAtMs = expiryOf(record);
-    const isDead = this.isPast(expireAtMs);
-    if (isDead) this.metDead(key, expireAtMs);
-    const live = isDead ? undefined : record;
-    if (key !== this.lookedFor) live === undefined ? this.missed++ : this.found++;
-    this.lookedFor = key;
-    return live;
+    const isExpired = this.isExpired(expireAtMs);
+    if (isExpired) this.onExpiredKey(key, expireAtMs);
+    const visible = isExpired ? undefined : record;
+    if (key !== this.lastCountedKey) visible === undefined ? this.misses++ : this.hits++;
+    this.lastCountedKey = key;
+    return visible;
   }
 
   size(): number {
-    if (!this.state.expiry.hasBacklog && mayHoldDeadKeys(this.state, this.nowMs)) this.wantClock();
+    if (!this.state.expiry.hasBacklog && mayHoldExpiredKeys(this.state, this.nowMs)) this.waitForClockEntry();
     return this.state.keys;
   }
 
@@ -362,15 +383,15 @@ export class ReadView extends BaseView {
     return undefined;
   }
 
-  protected override metDead(_key: Buffer, expireAtMs: number): void {
-    if (expireAtMs > this.stampedMs) this.wantClock();
+  protected override onExpiredKey(_key: Buffer, expireAtMs: number): void {
+    if (expireAtMs > this.lastStampMs) this.waitForClockEntry();
   }
 
-  override metDeadFields(diedMs: number): void {
-    if (diedMs > this.stampedMs) this.wantClock();
+  override onExpiredFields(expiredAtMs: number): void {
+    if (expiredAtMs > this.lastStampMs) this.waitForClockEntry();
   }
 
-  private wantClock(): never {
+  private waitForClockEntry(): never {
     throw new PageFault([{ kind: 'clock', untilMs: this.nowMs }]);
   }
 }
@@ -379,22 +400,22 @@ export class ReadView extends BaseView {
  * Throws ForeignKeys when a key may lie in another slot, or is locked by a unit over several slots. A script that names its keys beforehand has
  * waited for the locks; any other has to run as a unit, too.
  */
-function claimKeys({ locks, own }: SlotState, keys: readonly Buffer[] | 'all'): void {
-  const interval = own.all;
+function requireLocalKeys({ locks, ownership }: SlotState, keys: readonly Buffer[] | 'all'): void {
+  const interval = ownership.currentInterval;
   if (interval === undefined) return;
-  const isFree = (key: Buffer): boolean =>
-    hasKey(interval, key) && (locks.isEmpty || !locks.isHeld(nameOf(key)));
-  if (keys === 'all' || !keys.every(isFree)) throw new ForeignKeys();
+  const isLocalAndUnlocked = (key: Buffer): boolean =>
+    containsKey(interval, key) && (locks.isEmpty || !locks.isHeld(toKeyName(key)));
+  if (keys === 'all' || !keys.every(isLocalAndUnlocked)) throw new CrossSlotAccess();
 }
 
 /** Runs the access, and returns the needs of its page fault; none if it succeeds. */
-function needsOf(access: () => void): readonly PageNeed[] {
+function collectNeeds(access: () => void): readonly PageNeed[] {
   try {
     access();
     return [];
-  } catch (thrown) {
-    if (thrown instanceof PageFault) return thrown.needs;
-    throw thrown;
+  } catch (error) {
+    if (error instanceof PageFault) return error.needs;
+    throw error;
   }
 }
 
@@ -404,12 +425,12 @@ function needsOf(access: () => void): readonly PageNeed[] {
  * A hash of which only some fields have expired is due as well, but is no expired key: a
  * count of keys must not wait until a million fields are removed.
  */
-function mayHoldDeadKeys(state: SlotState, nowMs: number): boolean {
-  const { expiry, judgeDue } = state;
+function mayHoldExpiredKeys(state: SlotState, nowMs: number): boolean {
+  const { expiry, classifyExpiry } = state;
   if (expiry.nextMs > nowMs) return false;
-  expiry.tidy(judgeDue);
-  return expiry.someDue(nowMs, ({ name }: Due) => {
+  expiry.dropStale(classifyExpiry);
+  return expiry.someDue(nowMs, ({ name }: ExpiryEntry) => {
     const cached = state.find(name);
-    return cached === undefined || (cached !== 'absent' && isDue(expiryOf(cached.record), nowMs));
+    return cached === undefined || (cached !== 'absent' && hasExpired(expiryOf(cached.record), nowMs));
   });
 }

@@ -1,13 +1,13 @@
 /** The changes that a run has made and not yet published (write-txn.ts): to keys, and to pages. */
 import type { KeyRecord } from '../model/txn.js';
 import type { PageNumber, TreePage } from '../tree/tree.js';
-import type { PageOfGeneration } from './pool/page-pool.js';
+import type { PageId } from './pool/page-pool.js';
 import type { GenerationChanges } from './write-set.js';
 
-/** A name's value before it was set; `had` is false when it had none. */
-interface Before<Value> {
+/** A name's value before it was set; `wasSet` is false when it had none. */
+interface PreviousValue<Value> {
   readonly name: string;
-  readonly had: boolean;
+  readonly wasSet: boolean;
   readonly record: Value | undefined;
 }
 
@@ -15,14 +15,14 @@ interface Before<Value> {
  * The changes that a run made to keys: name -> record, undefined for one that is removed. Most runs change one key, and for one there is no Map.
  * Changes of the slot's own small rows are kept in the same way.
  */
-export class Effects<Value = KeyRecord> {
+export class WriteBuffer<Value = KeyRecord> {
   private size = 0;
   private name = '';
   private record: Value | undefined;
   /** All changes, once there are two. */
   private all: Map<string, Value | undefined> | undefined;
   /** Changes since the first mark, in their order. */
-  private changes: Before<Value>[] | undefined;
+  private undoLog: PreviousValue<Value>[] | undefined;
 
   has(name: string): boolean {
     if (this.all !== undefined) return this.all.has(name);
@@ -35,11 +35,11 @@ export class Effects<Value = KeyRecord> {
   }
 
   set(name: string, record: Value | undefined): void {
-    this.changes?.push({ name, had: this.has(name), record: this.get(name) });
-    this.change(name, record);
+    this.undoLog?.push({ name, wasSet: this.has(name), record: this.get(name) });
+    this.store(name, record);
   }
 
-  private change(name: string, record: Value | undefined): void {
+  private store(name: string, record: Value | undefined): void {
     if (this.all === undefined && (this.size === 0 || this.name === name)) {
       this.size = 1;
       this.name = name;
@@ -50,9 +50,9 @@ export class Effects<Value = KeyRecord> {
     this.all.set(name, record);
   }
 
-  each(take: (record: Value | undefined, name: string) => void): void {
-    if (this.all !== undefined) this.all.forEach(take);
-    else if (this.size === 1) take(this.record, this.name);
+  forEach(callback: (record: Value | undefined, name: string) => void): void {
+    if (this.all !== undefined) this.all.forEach(callback);
+    else if (this.size === 1) callback(this.record, this.name);
   }
 
   asMap(): ReadonlyMap<string, Value | undefined> {
@@ -64,35 +64,35 @@ export class Effects<Value = KeyRecord> {
     this.name = '';
     this.record = undefined;
     this.all = undefined;
-    this.changes = undefined;
+    this.undoLog = undefined;
   }
 
-  /** A mark that `backTo` can go back to. It must be cheap, because a script takes one for each of its commands. */
-  mark(): number {
-    this.changes ??= [];
-    return this.changes.length;
+  /** A mark that `rollBackTo` can go back to. It must be cheap, because a script takes one for each of its commands. */
+  savepoint(): number {
+    this.undoLog ??= [];
+    return this.undoLog.length;
   }
 
   /** The values at the mark of all names that were set since, in the order of their first change. */
-  since(mark: number): readonly Before<Value>[] {
-    const first = new Map<string, Before<Value>>();
-    for (const change of this.changes!.slice(mark))
-      if (!first.has(change.name)) first.set(change.name, change);
+  changedSince(savepoint: number): readonly PreviousValue<Value>[] {
+    const first = new Map<string, PreviousValue<Value>>();
+    for (const store of this.undoLog!.slice(savepoint))
+      if (!first.has(store.name)) first.set(store.name, store);
     return [...first.values()];
   }
 
-  backTo(mark: number): void {
-    const changes = this.changes!;
-    while (changes.length > mark) {
-      const { name, had, record } = changes.pop()!;
-      if (had) this.change(name, record);
+  rollBackTo(savepoint: number): void {
+    const undoLog = this.undoLog!;
+    while (undoLog.length > savepoint) {
+      const { name, wasSet, record } = undoLog.pop()!;
+      if (wasSet) this.store(name, record);
       else if (this.all !== undefined) this.all.delete(name);
       else this.size = 0;
     }
   }
 }
 
-interface Written extends GenerationChanges {
+interface GenerationWrites extends GenerationChanges {
   /** Pages from this number on did not exist before the run. */
   newFrom: PageNumber;
   /** Pages by number; undefined: freed. */
@@ -100,53 +100,53 @@ interface Written extends GenerationChanges {
 }
 
 /** How to undo one change. */
-interface Undo {
+interface UndoRecord {
   readonly pages: Map<PageNumber, TreePage | undefined>;
   readonly page: PageNumber;
-  readonly had: boolean;
+  readonly wasSet: boolean;
   readonly content: TreePage | undefined;
 }
 
 /**
  * The changes that a run made to the pages of large values, by generation, until they are published or dropped.
  */
-export class PageEffects {
-  private readonly lives = new Map<string, Written>();
+export class PageWriteBuffer {
+  private readonly generations = new Map<string, GenerationWrites>();
   /** Kept from the first savepoint on. */
-  private undo: Undo[] | undefined;
+  private undoLog: UndoRecord[] | undefined;
 
   get all(): Iterable<GenerationChanges> {
-    return this.lives.values();
+    return this.generations.values();
   }
 
-  of(generation: string): ReadonlyMap<PageNumber, TreePage | undefined> | undefined {
-    return this.lives.get(generation)?.pages;
+  pagesOf(generation: string): ReadonlyMap<PageNumber, TreePage | undefined> | undefined {
+    return this.generations.get(generation)?.pages;
   }
 
-  write({ generation, page }: PageOfGeneration, content: TreePage | undefined, newFrom: PageNumber): void {
-    let written = this.lives.get(generation.name);
+  write({ generation, page }: PageId, content: TreePage | undefined, newFrom: PageNumber): void {
+    let written = this.generations.get(generation.name);
     if (written === undefined) {
       written = { generation, newFrom, pages: new Map() };
-      this.lives.set(generation.name, written);
+      this.generations.set(generation.name, written);
     }
     written.newFrom = Math.min(written.newFrom, newFrom);
     const { pages } = written;
-    this.undo?.push({ pages, page, had: pages.has(page), content: pages.get(page) });
+    this.undoLog?.push({ pages, page, wasSet: pages.has(page), content: pages.get(page) });
     pages.set(page, content);
   }
 
   /** Returns a function that goes back to here. */
   savepoint(): () => void {
-    this.undo ??= [];
-    const { undo } = this;
-    const undone = undo.length;
+    this.undoLog ??= [];
+    const { undoLog } = this;
+    const undoLength = undoLog.length;
     return () => {
-      while (undo.length > undone) takeBack(undo.pop()!);
+      while (undoLog.length > undoLength) undoWrite(undoLog.pop()!);
     };
   }
 }
 
-function takeBack({ pages, page, had, content }: Undo): void {
-  if (had) pages.set(page, content);
+function undoWrite({ pages, page, wasSet, content }: UndoRecord): void {
+  if (wasSet) pages.set(page, content);
   else pages.delete(page);
 }

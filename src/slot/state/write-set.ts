@@ -11,23 +11,23 @@
 
 import { ByteReader, ByteWriter } from '../../util/bytes.js';
 import { pushAll } from '../../util/lists.js';
-import { keysIn } from '../model/internal-commands.js';
+import { writeSetKeyCount } from '../model/internal-commands.js';
 import { keyInState, parseRecordKey } from '../model/key-encoding.js';
-import { generationOfPageKey, pageOfKey } from '../model/page-keys.js';
+import { generationOfPageKey, pageNumberOfKey } from '../model/page-keys.js';
 import { decodePosition, encodePosition } from '../model/position.js';
 import { type KeyRecord, PageFault, type PageNeed } from '../model/txn.js';
-import { type Generation, generationOfNumbers } from '../model/value-body.js';
+import { createGeneration, type Generation } from '../model/value-body.js';
 import { decodePage, encodePage } from '../tree/page.js';
 import type { PageNumber, TreePage } from '../tree/tree.js';
-import { generationOf, keep } from './pool/cached-record.js';
+import { generationOf, toCompactRecord } from './pool/cached-record.js';
 import { decodeRecord, encodeRecord } from './record-codec.js';
-import type { EditHost, ReadHost } from './values/handle-deps.js';
+import type { EditHandleDeps, ReadHandleDeps } from './values/handle-deps.js';
 
 /** The changes of a run, before they are published. */
-export interface Changes {
+export interface WriteSet {
   /** undefined: removed. */
   readonly records: ReadonlyMap<string, KeyRecord | undefined>;
-  readonly lives: readonly GenerationChanges[];
+  readonly generations: readonly GenerationChanges[];
 }
 
 export interface GenerationChanges {
@@ -45,14 +45,14 @@ export function isPageRow(row: Buffer): boolean {
 }
 
 /** The rows with these names, which are engine keys without their state; undefined where there is no such row. */
-export function rowsAt(host: ReadHost, names: readonly Buffer[]): readonly (Buffer | undefined)[] {
+export function readRows(deps: ReadHandleDeps, names: readonly Buffer[]): readonly (Buffer | undefined)[] {
   const needs: PageNeed[] = [];
   const rows = names.map((name) => {
     try {
-      return rowAt(host, keyInState(ANY_STATE, name));
-    } catch (thrown) {
-      if (!(thrown instanceof PageFault)) throw thrown;
-      pushAll(needs, thrown.needs);
+      return readRow(deps, keyInState(ANY_STATE, name));
+    } catch (error) {
+      if (!(error instanceof PageFault)) throw error;
+      pushAll(needs, error.needs);
       return undefined;
     }
   });
@@ -61,21 +61,21 @@ export function rowsAt(host: ReadHost, names: readonly Buffer[]): readonly (Buff
   return rows;
 }
 
-function rowAt(host: ReadHost, name: Buffer): Buffer | undefined {
+function readRow(deps: ReadHandleDeps, name: Buffer): Buffer | undefined {
   if (isPageRow(name.subarray(4)))
-    return encodePage(host.readPage({ generation: generationOfPageKey(name), page: pageOfKey(name) }));
-  const record = host.get(parseRecordKey(name).key);
-  return record && encodeRecord(keep(record));
+    return encodePage(deps.readPage({ generation: generationOfPageKey(name), page: pageNumberOfKey(name) }));
+  const record = deps.get(parseRecordKey(name).key);
+  return record && encodeRecord(toCompactRecord(record));
 }
 
-export function encodeEffects({ records, lives }: Changes): Buffer {
+export function encodeWriteSet({ records, generations }: WriteSet): Buffer {
   const out = new ByteWriter().varint(records.size);
   for (const [name, record] of records) {
     out.latin1(name).u8(record === undefined ? 0 : 1);
-    if (record !== undefined) out.bytes(encodeRecord(keep(record)));
+    if (record !== undefined) out.bytes(encodeRecord(toCompactRecord(record)));
   }
-  out.varint(lives.length);
-  for (const { generation, newFrom, pages } of lives) {
+  out.varint(generations.length);
+  for (const { generation, newFrom, pages } of generations) {
     out.varint(generation.index).varint(generation.ordinal);
     encodePosition(out, generation.home);
     out.varint(newFrom).varint(pages.size);
@@ -88,63 +88,66 @@ export function encodeEffects({ records, lives }: Changes): Buffer {
 }
 
 /** Applies a unit's effects. The keys are still as the unit read them, because it has locked them. */
-export function takeOver(host: EditHost, effects: Buffer, nowMs: number): void {
-  if (keysIn(effects) === 0) return;
-  const input = new ByteReader(effects);
-  const ownGenerations = new Map<string, Generation>();
-  for (let left = input.varint(); left > 0; left--) {
+export function applyWriteSet(deps: EditHandleDeps, writeSet: Buffer, nowMs: number): void {
+  if (writeSetKeyCount(writeSet) === 0) return;
+  const input = new ByteReader(writeSet);
+  const localGenerations = new Map<string, Generation>();
+  for (let remaining = input.varint(); remaining > 0; remaining--) {
     const key = input.bytes();
     const record = input.u8() === 1 ? decodeRecord(input.bytes()) : undefined;
     if (record === undefined || (record.expireAtMs !== undefined && record.expireAtMs <= nowMs))
-      host.delete(key);
+      deps.delete(key);
     else
-      host.put(
+      deps.put(
         key,
-        withOwnGeneration(record, (generation) => ownGenerationFor(host, key, generation, ownGenerations)),
+        withLocalGeneration(record, (generation) =>
+          localGenerationFor(deps, key, generation, localGenerations),
+        ),
       );
   }
-  for (let left = input.varint(); left > 0; left--) takeOverPages(host, input, ownGenerations);
+  for (let remaining = input.varint(); remaining > 0; remaining--)
+    applyPageWrites(deps, input, localGenerations);
 }
 
-function takeOverPages(
-  host: EditHost,
+function applyPageWrites(
+  deps: EditHandleDeps,
   input: ByteReader,
-  ownGenerations: ReadonlyMap<string, Generation>,
+  localGenerations: ReadonlyMap<string, Generation>,
 ): void {
-  const named = generationOfNumbers(input.varint(), input.varint(), decodePosition(input));
-  const generation = ownGenerations.get(named.name) ?? named;
+  const encoded = createGeneration(input.varint(), input.varint(), decodePosition(input));
+  const generation = localGenerations.get(encoded.name) ?? encoded;
   const newFrom = input.varint();
-  for (let left = input.varint(); left > 0; left--) {
+  for (let remaining = input.varint(); remaining > 0; remaining--) {
     const page = input.varint();
     const content = input.u8() === 1 ? decodePage(Buffer.from(input.bytes())) : undefined;
-    host.writePage({ generation, page }, content, newFrom);
+    deps.writePage({ generation, page }, content, newFrom);
   }
 }
 
-function ownGenerationFor(
-  host: EditHost,
+function localGenerationFor(
+  deps: EditHandleDeps,
   key: Buffer,
   generation: Generation,
-  ownGenerations: Map<string, Generation>,
+  localGenerations: Map<string, Generation>,
 ): Generation {
   if (generation.index > 0) return generation;
-  const own = host.newGeneration(key);
-  ownGenerations.set(generation.name, own);
-  return own;
+  const local = deps.newGeneration(key);
+  localGenerations.set(generation.name, local);
+  return local;
 }
 
-function withOwnGeneration(record: KeyRecord, own: (generation: Generation) => Generation): KeyRecord {
+function withLocalGeneration(record: KeyRecord, toLocal: (generation: Generation) => Generation): KeyRecord {
   const generation = generationOf(record);
   if (generation === undefined) return record;
   if (record.kind === 'string') {
     if (Buffer.isBuffer(record.value)) return record;
-    return { ...record, value: { ...record.value, generation: own(generation) } };
+    return { ...record, value: { ...record.value, generation: toLocal(generation) } };
   }
   if ('bytes' in record) {
     if (typeof record.bytes === 'string') return record;
-    return { ...record, bytes: { ...record.bytes, generation: own(generation) } };
+    return { ...record, bytes: { ...record.bytes, generation: toLocal(generation) } };
   }
   return record.body.form === 'paged'
-    ? { ...record, body: { ...record.body, generation: own(generation) } }
+    ? { ...record, body: { ...record.body, generation: toLocal(generation) } }
     : record;
 }

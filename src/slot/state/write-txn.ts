@@ -7,18 +7,18 @@
 import { invariant } from '../../util/assert.js';
 import type { ModuleKind } from '../../util/module-kinds.js';
 import type { InternalChanges } from '../model/internal-records.js';
-import { keyOf } from '../model/key-encoding.js';
+import { fromKeyName } from '../model/key-encoding.js';
 import { positionOfKey } from '../model/position.js';
 import {
   type KeyChange,
-  type KeyFacts,
   type KeyRecord,
+  type KeySummary,
   type Notice,
   PageFault,
   type RowsKind,
   type Txn,
 } from '../model/txn.js';
-import { type Generation, generationOfNumbers } from '../model/value-body.js';
+import { createGeneration, type Generation } from '../model/value-body.js';
 import type {
   EditableFields,
   EditableItems,
@@ -30,40 +30,40 @@ import type {
 import type { PageNumber, TreePage } from '../tree/tree.js';
 import {
   type CachedRecord,
-  dueOf,
+  type CompactRecord,
   expiresWithFields,
   expiryOf,
   generationOf,
-  type KeptRecord,
-  kindOf,
+  nextExpiryOf,
+  recordKind,
   toKeyRecord,
 } from './pool/cached-record.js';
-import type { PageOfGeneration } from './pool/page-pool.js';
-import type { RangeCache } from './scan/scan-index-loader.js';
+import type { PageId } from './pool/page-pool.js';
+import type { LoadProgress } from './scan/scan-index-loader.js';
 import type { SlotState } from './slot-state.js';
-import { editFields, editItems, editSorted, removeDeadFields } from './values/collection-handles.js';
+import { editFields, editItems, editSorted, removeExpiredFields } from './values/collection-handles.js';
 import { copyKey } from './values/copy-key.js';
-import type { PageHandle } from './values/paged-collections.js';
+import type { PageWriter } from './values/paged-collections.js';
 import { editSparseBytes } from './values/sparse-bytes.js';
 import { editStream } from './values/stream-handles.js';
-import { editText, inPages } from './values/string-handles.js';
+import { editText, writeLongString } from './values/string-handles.js';
 import { BaseView } from './view.js';
-import { Effects, PageEffects } from './write-buffer.js';
-import { type Changes, takeOver } from './write-set.js';
+import { PageWriteBuffer, WriteBuffer } from './write-buffer.js';
+import { applyWriteSet, type WriteSet } from './write-set.js';
 
 /** Numbers the generations that an entry makes, over all its commands; see page-keys.ts. */
-export interface Lives {
+export interface GenerationCounter {
   readonly index: number;
-  made: number;
+  allocated: number;
 }
 
-export class WriteTxn extends BaseView implements Txn, PageHandle {
-  private effects = new Effects();
+export class WriteTxn extends BaseView implements Txn, PageWriter {
+  private writes = new WriteBuffer();
   /** Changed pages; most commands change none. */
-  private pageEffects: PageEffects | undefined;
+  private pageWrites: PageWriteBuffer | undefined;
   /** Changed internal records; most commands change none. */
-  private internals: Effects<Buffer> | undefined;
-  private livesMade = 0;
+  private internalWrites: WriteBuffer<Buffer> | undefined;
+  private generationsAllocated = 0;
   /** Messages and events that the run sends; most send none. */
   readonly notices: Notice[] = [];
   private cleared = false;
@@ -72,36 +72,36 @@ export class WriteTxn extends BaseView implements Txn, PageHandle {
   constructor(
     state: SlotState,
     nowMs: number,
-    ranges: RangeCache,
-    private readonly lives: Lives,
+    progress: LoadProgress,
+    private readonly generationCounter: GenerationCounter,
     /** Whether any client listens to key events. */
-    private readonly isFollowed = false,
+    private readonly keyspaceEventsEnabled = false,
   ) {
-    super(state, nowMs, ranges);
+    super(state, nowMs, progress);
   }
 
-  protected override get hidesStored(): boolean {
+  protected override get isCleared(): boolean {
     return this.cleared;
   }
 
   get(key: Buffer): KeyRecord | undefined {
-    const record = this.live(key, this.nameOf(key));
+    const record = this.liveRecord(key, this.keyName(key));
     return record === undefined ? undefined : toKeyRecord(record);
   }
 
   put(key: Buffer, record: KeyRecord): void {
-    const name = this.nameOf(key);
-    if (this.live(key, name) === undefined) this.sizeChange++;
+    const name = this.keyName(key);
+    if (this.liveRecord(key, name) === undefined) this.sizeChange++;
     const isLong =
       record.kind === 'string' &&
       Buffer.isBuffer(record.value) &&
       record.value.length > this.limits.stringBytesMax;
-    this.effects.set(name, isLong ? { ...record, value: inPages(this, key, record.value) } : record);
+    this.writes.set(name, isLong ? { ...record, value: writeLongString(this, key, record.value) } : record);
   }
 
   delete(key: Buffer): boolean {
-    const name = this.nameOf(key);
-    if (this.live(key, name) === undefined) return false;
+    const name = this.keyName(key);
+    if (this.liveRecord(key, name) === undefined) return false;
     this.remove(name);
     return true;
   }
@@ -135,12 +135,12 @@ export class WriteTxn extends BaseView implements Txn, PageHandle {
   }
 
   override internal(name: string): Buffer | undefined {
-    return this.internals?.has(name) ? this.internals.get(name) : super.internal(name);
+    return this.internalWrites?.has(name) ? this.internalWrites.get(name) : super.internal(name);
   }
 
   override internalNames(prefix: string): readonly string[] {
     const names = new Set(super.internalNames(prefix));
-    this.internals?.each((value, name) => {
+    this.internalWrites?.forEach((value, name) => {
       if (value === undefined) names.delete(name);
       else if (name.startsWith(prefix)) names.add(name);
     });
@@ -149,44 +149,44 @@ export class WriteTxn extends BaseView implements Txn, PageHandle {
 
   override internalBytes(prefix: string): number {
     let bytes = super.internalBytes(prefix);
-    this.internals?.each((value, name) => {
+    this.internalWrites?.forEach((value, name) => {
       if (name.startsWith(prefix)) bytes += (value?.length ?? 0) - (super.internal(name)?.length ?? 0);
     });
     return bytes;
   }
 
   putInternal(name: string, value: Buffer | undefined): void {
-    this.internals ??= new Effects();
+    this.internalWrites ??= new WriteBuffer();
     // Copied, as a request's bytes may be a part of much larger memory.
-    this.internals.set(name, value && Buffer.from(value));
+    this.internalWrites.set(name, value && Buffer.from(value));
   }
 
   publish(notice: Notice): void {
     this.notices.push(notice);
   }
 
-  followChanges(): (() => readonly KeyChange[]) | undefined {
-    if (!this.isFollowed) return undefined;
-    const { effects } = this;
-    const mark = effects.mark();
-    const changes = (): readonly KeyChange[] =>
-      effects.since(mark).map(({ name, had, record }) => ({
-        key: keyOf(name),
-        before: factsOf(had ? record : this.committed(name)),
-        after: factsOf(effects.get(name)),
+  trackChanges(): (() => readonly KeyChange[]) | undefined {
+    if (!this.keyspaceEventsEnabled) return undefined;
+    const { writes } = this;
+    const savepoint = writes.savepoint();
+    const listChanges = (): readonly KeyChange[] =>
+      writes.changedSince(savepoint).map(({ name, wasSet, record }) => ({
+        key: fromKeyName(name),
+        before: summarizeKey(wasSet ? record : this.committedRecord(name)),
+        after: summarizeKey(writes.get(name)),
       }));
     // `clear` replaces `effects`: after a command that cleared the slot there are no single keys to report.
-    return () => (effects === this.effects ? changes() : []);
+    return () => (writes === this.writes ? listChanges() : []);
   }
 
-  private committed(name: string): KeptRecord | undefined {
+  private committedRecord(name: string): CompactRecord | undefined {
     const cached = this.cleared ? undefined : this.state.find(name);
     return cached === 'absent' ? undefined : cached?.record;
   }
 
   clear(): void {
-    this.effects = new Effects();
-    this.pageEffects = undefined;
+    this.writes = new WriteBuffer();
+    this.pageWrites = undefined;
     this.cleared = true;
     this.sizeChange = -this.state.keys;
   }
@@ -196,161 +196,167 @@ export class WriteTxn extends BaseView implements Txn, PageHandle {
   }
 
   newGeneration(key: Buffer): Generation {
-    const ordinal = this.lives.made + this.livesMade++;
-    return generationOfNumbers(this.lives.index, ordinal, positionOfKey(key, this.isByRange));
+    const ordinal = this.generationCounter.allocated + this.generationsAllocated++;
+    return createGeneration(this.generationCounter.index, ordinal, positionOfKey(key, this.isByRange));
   }
 
-  override holdsAll(generation: Generation): boolean {
-    return this.isNew(generation) || super.holdsAll(generation);
+  override isFullyCached(generation: Generation): boolean {
+    return this.isNew(generation) || super.isFullyCached(generation);
   }
 
-  writePage(at: PageOfGeneration, content: TreePage | undefined, newFrom: PageNumber): void {
-    this.pageEffects ??= new PageEffects();
-    this.pageEffects.write(at, content, newFrom);
+  writePage(pageId: PageId, content: TreePage | undefined, newFrom: PageNumber): void {
+    this.pageWrites ??= new PageWriteBuffer();
+    this.pageWrites.write(pageId, content, newFrom);
   }
 
   savepoint(): () => void {
-    const { cleared, sizeChange, effects, pageEffects, internals } = this;
-    const said = this.notices.length;
-    const mark = effects.mark();
-    const backPages = pageEffects?.savepoint();
-    const internalMark = internals?.mark();
+    const { cleared, sizeChange, writes, pageWrites, internalWrites } = this;
+    const noticeCount = this.notices.length;
+    const savepoint = writes.savepoint();
+    const rollBackPages = pageWrites?.savepoint();
+    const internalSavepoint = internalWrites?.savepoint();
     return () => {
-      backPages?.();
-      if (internalMark !== undefined) internals!.backTo(internalMark);
-      effects.backTo(mark);
-      this.notices.length = said;
-      Object.assign(this, { cleared, sizeChange, effects, pageEffects, internals });
+      rollBackPages?.();
+      if (internalSavepoint !== undefined) internalWrites!.rollBackTo(internalSavepoint);
+      writes.rollBackTo(savepoint);
+      this.notices.length = noticeCount;
+      Object.assign(this, { cleared, sizeChange, writes, pageWrites, internalWrites });
     };
   }
 
   /** Resets the transaction for the next command: changes that are not published are dropped. */
-  begin(): void {
+  reset(): void {
     this.entriesRead = 0;
-    this.effects.clear();
-    this.pageEffects = undefined;
-    this.internals = undefined;
-    this.livesMade = 0;
+    this.writes.clear();
+    this.pageWrites = undefined;
+    this.internalWrites = undefined;
+    this.generationsAllocated = 0;
     if (this.notices.length > 0) this.notices.length = 0;
     this.cleared = false;
     this.sizeChange = 0;
   }
 
   /** The changes that `commit` would publish, for other slots. */
-  changes(): Changes {
+  toWriteSet(): WriteSet {
     const records = new Map<string, KeyRecord | undefined>();
-    this.effects.each((record, name) => void records.set(name, record));
-    const kept = this.keptLives();
-    const lives = [...(this.pageEffects?.all ?? [])].filter(({ generation }) => kept.has(generation.name));
-    return { records, lives };
+    this.writes.forEach((record, name) => void records.set(name, record));
+    const liveGenerations = this.referencedGenerations();
+    const generations = [...(this.pageWrites?.all ?? [])].filter(({ generation }) =>
+      liveGenerations.has(generation.name),
+    );
+    return { records, generations };
   }
 
-  takeOver(effects: Buffer): void {
-    takeOver(this, effects, this.nowMs);
+  applyWriteSet(writeSet: Buffer): void {
+    applyWriteSet(this, writeSet, this.nowMs);
   }
 
-  /** Publishes the run's effects. `isTouch`: they count as changes for clients that watch the keys. */
-  commit(isTouch = true): void {
+  /** Publishes the run's effects. `touchesWatches`: they count as changes for clients that watch the keys. */
+  commit(touchesWatches = true): void {
     if (this.cleared) this.state.clear();
-    const kept = this.keptLives();
-    this.effects.each((record, name) => {
-      this.state.publish(name, record, kept);
-      if (isTouch && this.state.watches.isInUse) this.state.watches.touched(name);
+    const liveGenerations = this.referencedGenerations();
+    this.writes.forEach((record, name) => {
+      this.state.publish(name, record, liveGenerations);
+      if (touchesWatches && this.state.watches.isInUse) this.state.watches.touch(name);
     });
-    if (this.pageEffects !== undefined) this.publishPages(this.pageEffects, kept);
-    if (this.internals !== undefined) this.publishInternals(this.internals.asMap());
-    this.lives.made += this.livesMade;
+    if (this.pageWrites !== undefined) this.publishPages(this.pageWrites, liveGenerations);
+    if (this.internalWrites !== undefined) this.publishInternals(this.internalWrites.asMap());
+    this.generationCounter.allocated += this.generationsAllocated;
   }
 
-  private publishInternals(internals: InternalChanges): void {
-    const { internal, locks, cachedRecords, expiry, own } = this.state;
-    internal.publish(internals);
-    own.follow(internals, internal);
+  private publishInternals(internalWrites: InternalChanges): void {
+    const { internal, locks, cachedRecords, expiry, ownership } = this.state;
+    internal.publish(internalWrites);
+    ownership.applyChanges(internalWrites, internal);
     // Keys that expired while they were locked are due again. Their records are in memory.
-    for (const name of locks.follow(internals)) {
-      const expireAtMs = dueOf(cachedRecords.get(name)?.record);
-      if (expireAtMs !== undefined) expiry.added({ expireAtMs, name });
+    for (const name of locks.applyChanges(internalWrites)) {
+      const expireAtMs = nextExpiryOf(cachedRecords.get(name)?.record);
+      if (expireAtMs !== undefined) expiry.add({ expireAtMs, name });
     }
   }
 
   /** Names of the generations that the run's written records refer to. */
-  private keptLives(): ReadonlySet<string> {
-    let kept: Set<string> | undefined;
-    this.effects.each((record) => {
+  private referencedGenerations(): ReadonlySet<string> {
+    let liveGenerations: Set<string> | undefined;
+    this.writes.forEach((record) => {
       const generation = generationOf(record);
-      if (generation !== undefined) kept = (kept ?? new Set()).add(generation.name);
+      if (generation !== undefined) liveGenerations = (liveGenerations ?? new Set()).add(generation.name);
     });
-    return kept ?? NO_LIVES;
+    return liveGenerations ?? NO_GENERATIONS;
   }
 
-  private publishPages(effects: PageEffects, kept: ReadonlySet<string>): void {
-    for (const { generation, newFrom, pages } of effects.all) {
-      if (!kept.has(generation.name)) continue;
-      if (this.isNew(generation)) this.state.pages.begin(generation);
+  private publishPages(pageWrites: PageWriteBuffer, liveGenerations: ReadonlySet<string>): void {
+    for (const { generation, newFrom, pages } of pageWrites.all) {
+      if (!liveGenerations.has(generation.name)) continue;
+      if (this.isNew(generation)) this.state.pages.addGeneration(generation);
       this.state.pages.publish(generation, pages, newFrom);
     }
   }
 
-  protected override pageAt(at: PageOfGeneration): TreePage | undefined {
-    const pages = this.pageEffects?.of(at.generation.name);
-    const content = pages?.get(at.page);
-    if (content === undefined && pages?.has(at.page))
-      invariant(false, 'a page is read that this run freed', { ...at.generation, page: at.page });
-    return content ?? super.pageAt(at);
+  protected override pageAt(pageId: PageId): TreePage | undefined {
+    const pages = this.pageWrites?.pagesOf(pageId.generation.name);
+    const content = pages?.get(pageId.page);
+    if (content === undefined && pages?.has(pageId.page))
+      invariant(false, 'a page is read that this run freed', { ...pageId.generation, page: pageId.page });
+    return content ?? super.pageAt(pageId);
   }
 
   protected override overlay(): readonly CachedRecord[] | undefined {
     const cachedRecords: CachedRecord[] = [];
-    this.effects.each((record, name) => {
-      cachedRecords.push(this.state.order.record(name, record));
+    this.writes.forEach((record, name) => {
+      cachedRecords.push(this.state.order.createRecord(name, record));
     });
     return cachedRecords.length === 0 ? undefined : cachedRecords;
   }
 
-  protected override unknown(key: Buffer): boolean {
-    return !this.cleared && !this.effects.has(this.nameOf(key)) && super.unknown(key);
+  protected override needsLoad(key: Buffer): boolean {
+    return !this.cleared && !this.writes.has(this.keyName(key)) && super.needsLoad(key);
   }
 
-  protected override metDead(key: Buffer): void {
+  protected override onExpiredKey(key: Buffer): void {
     // A scan may meet a key whose record is not in memory, and a removal can only be published over a known record.
-    if (this.unknown(key)) throw new PageFault([{ kind: 'record', key }]);
-    this.remove(this.nameOf(key));
+    if (this.needsLoad(key)) throw new PageFault([{ kind: 'record', key }]);
+    this.remove(this.keyName(key));
   }
 
   /** Does nothing: later entries remove expired fields (slot/apply/entry-execution.ts), and each access skips them. */
-  override metDeadFields(): void {}
+  override onExpiredFields(): void {}
 
-  removeDeadFields(key: Buffer, most: number): number {
-    return removeDeadFields(this, key, most);
+  removeExpiredFields(key: Buffer, limit: number): number {
+    return removeExpiredFields(this, key, limit);
   }
 
   /** Whether this run has made the generation. */
   private isNew({ index, ordinal }: Generation): boolean {
-    return index === this.lives.index && ordinal >= this.lives.made;
+    return index === this.generationCounter.index && ordinal >= this.generationCounter.allocated;
   }
 
-  private live(key: Buffer, name: string): KeptRecord | undefined {
-    const record = this.current(key, name);
-    if (!this.isPast(expiryOf(record))) return record;
-    this.metDead(key);
+  private liveRecord(key: Buffer, name: string): CompactRecord | undefined {
+    const record = this.currentRecord(key, name);
+    if (!this.isExpired(expiryOf(record))) return record;
+    this.onExpiredKey(key);
     return undefined;
   }
 
-  private current(key: Buffer, name: string): KeptRecord | undefined {
-    const effect = this.effects.get(name);
-    if (effect !== undefined || this.effects.has(name)) return effect;
-    return this.cleared ? undefined : this.stored(key, name);
+  private currentRecord(key: Buffer, name: string): CompactRecord | undefined {
+    const written = this.writes.get(name);
+    if (written !== undefined || this.writes.has(name)) return written;
+    return this.cleared ? undefined : this.storedRecord(key, name);
   }
 
   private remove(name: string): void {
-    this.effects.set(name, undefined);
+    this.writes.set(name, undefined);
     this.sizeChange--;
   }
 }
 
-const NO_LIVES: ReadonlySet<string> = new Set();
+const NO_GENERATIONS: ReadonlySet<string> = new Set();
 
-function factsOf(record: KeptRecord | undefined): KeyFacts | undefined {
+function summarizeKey(record: CompactRecord | undefined): KeySummary | undefined {
   if (record === undefined) return undefined;
-  return { kind: kindOf(record), expireAtMs: expiryOf(record), expiresWithFields: expiresWithFields(record) };
+  return {
+    kind: recordKind(record),
+    expireAtMs: expiryOf(record),
+    expiresWithFields: expiresWithFields(record),
+  };
 }

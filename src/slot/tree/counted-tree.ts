@@ -5,7 +5,7 @@
  */
 
 import { invariant } from '../../util/assert.js';
-import { listOfTexts } from './byte-list.js';
+import { byteListFromLatin1 } from './byte-list.js';
 import { removeRange } from './mutations.js';
 import { splice } from './splice.js';
 import { PAGE_BYTES_TARGET, type Pages, readAhead, type TreeRoot, type TreeShape } from './tree.js';
@@ -30,7 +30,8 @@ export abstract class CountedTree {
   /** Fills an empty tree. `texts` holds the entries in order, `width` strings for each; a character stands for one byte. */
   build(texts: readonly string[]): void {
     invariant(this.count === 0, 'a tree is built over another');
-    if (texts.length > 0) this.root = splice(this.pages, this.shape, this.root, [], [], listOfTexts(texts));
+    if (texts.length > 0)
+      this.root = splice(this.pages, this.shape, this.root, [], [], byteListFromLatin1(texts));
   }
 
   /** Loads the pages of these ranks at once, for a command that will read them all. */

@@ -3,30 +3,30 @@
  */
 import { invariant } from '../../util/assert.js';
 import { pushAll } from '../../util/lists.js';
-import { listOf, replacedIn } from './byte-list.js';
-import { type InnerPage, LENGTH_BYTES, type LeafPage, rowsOf, sizeOf, sizeOfRows } from './page.js';
-import { isSlim } from './page-split.js';
+import { byteListOf, replaceRange } from './byte-list.js';
+import { cellCount, type InnerPage, LENGTH_BYTES, type LeafPage, pageSize, sizeOfCells } from './page.js';
+import { isUnderfullSize } from './page-split.js';
 import { splice } from './splice.js';
 import {
-  aimAtRank,
   descend,
   type Pages,
   type Path,
+  type PathStep,
   pathTo,
-  type Step,
+  selectByRank,
   type TreeRoot,
   type TreeShape,
 } from './tree.js';
 
 /** Most bytes that one splice appends, unless a single entry is larger: bounds the memory that it takes at a time. */
 const APPEND_BYTES_MAX = 64 * 1024;
-const NONE: readonly Uint8Array[] = [];
+const NO_STRINGS: readonly Uint8Array[] = [];
 
 /**
  * Replaces `removed` (0 or 1) entries at the path's end by those of `added`. Usually the leaf needs no split or join: then only it and the
  * counts above it are written. Otherwise this calls `splice`, which would give the same result in the usual case, too.
  */
-export function replaceRow(
+export function replaceEntry(
   pages: Pages,
   shape: TreeShape,
   root: TreeRoot,
@@ -36,40 +36,41 @@ export function replaceRow(
 ): TreeRoot {
   if (added.length % shape.width !== 0)
     invariant(false, 'a part of an entry is added', { strings: added.length, width: shape.width });
-  const leaf = path.length === 0 ? undefined : changedLeaf(shape, path, removed, added);
+  const leaf = path.length === 0 ? undefined : tryUpdateLeaf(shape, path, removed, added);
   if (leaf === undefined)
-    return splice(pages, shape, root, path, removed === 0 ? path : pastIt(path), listOf(added));
+    return splice(pages, shape, root, path, removed === 0 ? path : pathAfterEntry(path), byteListOf(added));
   pages.write(path.at(-1)!.number, leaf);
-  const more = added.length / shape.width - removed;
-  if (more === 0) return root;
+  const delta = added.length / shape.width - removed;
+  if (delta === 0) return root;
   for (let depth = path.length - 2; depth >= 0; depth--) {
-    const { number, page, row } = path[depth]!;
+    const { number, page, index } = path[depth]!;
     const { children, counts, separators } = page as InnerPage;
-    const recounted = counts.slice();
-    recounted[row]! += more;
-    pages.write(number, { kind: 'inner', children, counts: recounted, separators });
+    const newCounts = counts.slice();
+    newCounts[index]! += delta;
+    pages.write(number, { kind: 'inner', children, counts: newCounts, separators });
   }
-  return { page: root.page, height: root.height, count: root.count + more, nextPage: root.nextPage };
+  return { page: root.page, height: root.height, count: root.count + delta, nextPage: root.nextPage };
 }
 
 /** The changed leaf; undefined when it would be empty, too large, or so small that it has to be joined with a neighbour. */
-function changedLeaf(
+function tryUpdateLeaf(
   { pageBytesTarget, width }: TreeShape,
   path: Path,
   removed: 0 | 1,
   added: readonly Uint8Array[],
 ): LeafPage | undefined {
-  const { page, row } = path.at(-1)!;
+  const { page, index } = path.at(-1)!;
   const { strings } = page as LeafPage;
-  const end = (row + removed) * width;
-  const rows = rowsOf(page) - removed + added.length / width;
-  const taken = removed === 0 ? 0 : sizeOfRows(page, row, row + 1);
-  let more = added.length * LENGTH_BYTES - taken;
-  for (const string of added) more += string.length;
-  const sizeBytes = sizeOf(page) + more;
-  const isSmall = more < 0 && path.length > 1 && isSlim('leaf', rows, sizeBytes, pageBytesTarget);
-  if (rows === 0 || isSmall || (rows > 1 && sizeBytes > pageBytesTarget)) return undefined;
-  return { kind: 'leaf', width, strings: replacedIn(strings, row * width, end, added) };
+  const end = (index + removed) * width;
+  const cells = cellCount(page) - removed + added.length / width;
+  const removedBytes = removed === 0 ? 0 : sizeOfCells(page, index, index + 1);
+  let delta = added.length * LENGTH_BYTES - removedBytes;
+  for (const string of added) delta += string.length;
+  const sizeBytes = pageSize(page) + delta;
+  const isTooSmall =
+    delta < 0 && path.length > 1 && isUnderfullSize('leaf', cells, sizeBytes, pageBytesTarget);
+  if (cells === 0 || isTooSmall || (cells > 1 && sizeBytes > pageBytesTarget)) return undefined;
+  return { kind: 'leaf', width, strings: replaceRange(strings, index * width, end, added) };
 }
 
 /** Removes the entries of the ranks from `from` to before `to`. */
@@ -83,9 +84,10 @@ export function removeRange(
   const first = Math.max(0, from);
   const last = Math.min(to, root.count) - 1;
   if (first > last) return root;
-  if (first === last) return replaceRow(pages, shape, root, pathTo(pages, root, aimAtRank(first)), 1, NONE);
-  const [left, right] = descend(pages, root, [aimAtRank(first), aimAtRank(last)]);
-  return splice(pages, shape, root, left!, pastIt(right!), listOf(NONE));
+  if (first === last)
+    return replaceEntry(pages, shape, root, pathTo(pages, root, selectByRank(first)), 1, NO_STRINGS);
+  const [left, right] = descend(pages, root, [selectByRank(first), selectByRank(last)]);
+  return splice(pages, shape, root, left!, pathAfterEntry(right!), byteListOf(NO_STRINGS));
 }
 
 /** Appends entries at the end, many with each splice. */
@@ -95,11 +97,11 @@ export function appendAll(
   root: TreeRoot,
   entries: Iterable<readonly Uint8Array[]>,
 ): TreeRoot {
-  let grown = root;
+  let newRoot = root;
   let batch: Uint8Array[] = [];
   let batchBytes = 0;
   const flush = (): void => {
-    if (batch.length > 0) grown = insertAtRank(pages, shape, grown, grown.count, batch);
+    if (batch.length > 0) newRoot = insertAtRank(pages, shape, newRoot, newRoot.count, batch);
     batch = [];
     batchBytes = 0;
   };
@@ -109,7 +111,7 @@ export function appendAll(
     if (batchBytes >= APPEND_BYTES_MAX) flush();
   }
   flush();
-  return grown;
+  return newRoot;
 }
 
 export function insertAtRank(
@@ -119,10 +121,10 @@ export function insertAtRank(
   rank: number,
   added: readonly Uint8Array[],
 ): TreeRoot {
-  return replaceRow(pages, shape, root, pathTo(pages, root, aimAtRank(rank)), 0, added);
+  return replaceEntry(pages, shape, root, pathTo(pages, root, selectByRank(rank)), 0, added);
 }
 
-function pastIt(path: Path): Step[] {
+function pathAfterEntry(path: Path): PathStep[] {
   const last = path.at(-1)!;
-  return [...path.slice(0, -1), { ...last, row: last.row + 1 }];
+  return [...path.slice(0, -1), { ...last, index: last.index + 1 }];
 }

@@ -5,22 +5,22 @@
  * change. Ranks are from 0, ranges of ranks exclude their end; an iteration must not continue after a change.
  */
 import { invariant } from '../../util/assert.js';
-import { changeKeys, type KeyChange, valuesOf } from './batch.js';
+import { changeKeys, type KeyChange, lookupKeys } from './batch.js';
 import { type ByteList, stringAt } from './byte-list.js';
 import { CountedTree } from './counted-tree.js';
-import { appendAll, replaceRow } from './mutations.js';
-import { holdsKey } from './page.js';
-import { entriesOf } from './range-scan.js';
+import { appendAll, replaceEntry } from './mutations.js';
+import { hasKeyAt } from './page.js';
+import { scanEntries } from './range-scan.js';
 import {
-  aimAtKey,
-  aimAtRank,
   descend,
   leafOf,
   type Pages,
   type Path,
+  type PathStep,
   pathTo,
   rankOf,
-  type Step,
+  selectByKey,
+  selectByRank,
   type TreeRoot,
 } from './tree.js';
 
@@ -42,36 +42,36 @@ export class OrderedTree extends CountedTree {
 
   get(key: Buffer): Buffer | undefined {
     const path = this.pathTo(key);
-    return holdsAtEnd(path, key) ? valueAt(path) : undefined;
+    return pathHasKey(path, key) ? valueAt(path) : undefined;
   }
 
   /** Returns the key's previous value. */
   put(key: Buffer, value: Buffer): Buffer | undefined {
     const path = this.pathTo(key);
-    const before = holdsAtEnd(path, key) ? valueAt(path) : undefined;
-    if (before?.equals(value)) return before;
-    this.root = replaceRow(this.pages, this.shape, this.root, path, before ? 1 : 0, [key, value]);
-    return before;
+    const previous = pathHasKey(path, key) ? valueAt(path) : undefined;
+    if (previous?.equals(value)) return previous;
+    this.root = replaceEntry(this.pages, this.shape, this.root, path, previous ? 1 : 0, [key, value]);
+    return previous;
   }
 
   /** Returns the key's previous value. */
   delete(key: Buffer): Buffer | undefined {
     const path = this.pathTo(key);
-    if (!holdsAtEnd(path, key)) return undefined;
-    this.root = replaceRow(this.pages, this.shape, this.root, path, 1, []);
+    if (!pathHasKey(path, key)) return undefined;
+    this.root = replaceEntry(this.pages, this.shape, this.root, path, 1, []);
     return valueAt(path);
   }
 
   /** The values of these keys, which are in order. */
   getAll(keys: readonly Buffer[]): (Buffer | undefined)[] {
-    return valuesOf(this.pages, this.root, keys);
+    return lookupKeys(this.pages, this.root, keys);
   }
 
   /** Changes many keys in one pass. `changes` are in the order of their keys, each key once. Returns the former values. */
   change(changes: readonly KeyChange[]): readonly (Buffer | undefined)[] {
-    const { root, before } = changeKeys(this.pages, this.shape, this.root, changes);
+    const { root, previous } = changeKeys(this.pages, this.shape, this.root, changes);
     this.root = root;
-    return before;
+    return previous;
   }
 
   rank(key: Buffer): KeyRank {
@@ -80,8 +80,8 @@ export class OrderedTree extends CountedTree {
 
   at(rank: number): TreeEntry | undefined {
     if (rank < 0 || rank >= this.count) return undefined;
-    const path = pathTo(this.pages, this.root, aimAtRank(rank));
-    return entryAt(leafOf(path).strings, path.at(-1)!.row);
+    const path = pathTo(this.pages, this.root, selectByRank(rank));
+    return entryAt(leafOf(path).strings, path.at(-1)!.index);
   }
 
   /** The number of keys at or above `low` and below `high`. */
@@ -101,12 +101,12 @@ export class OrderedTree extends CountedTree {
   }
 
   ascend(from = 0, to = this.count): Generator<TreeEntry> {
-    return entriesOf(this.pages, this, from, to, 1, entryAt);
+    return scanEntries(this.pages, this, from, to, 1, entryAt);
   }
 
   /** Entries from the one before `to` down to the one at `from`. */
   descend(from = 0, to = this.count): Generator<TreeEntry> {
-    return entriesOf(this.pages, this, from, to, -1, entryAt);
+    return scanEntries(this.pages, this, from, to, -1, entryAt);
   }
 
   /** Entries from the first key at or above `key` on. */
@@ -122,10 +122,10 @@ export class OrderedTree extends CountedTree {
 
   /** Appends sorted entries, all above the present ones: the quick way to build a tree, which gets full pages. */
   append(entries: Iterable<TreeEntry>): void {
-    this.root = appendAll(this.pages, this.shape, this.root, this.rowsInOrder(entries));
+    this.root = appendAll(this.pages, this.shape, this.root, this.checkedEntries(entries));
   }
 
-  private *rowsInOrder(entries: Iterable<TreeEntry>): Generator<readonly Buffer[]> {
+  private *checkedEntries(entries: Iterable<TreeEntry>): Generator<readonly Buffer[]> {
     let last = this.at(this.count - 1)?.key;
     for (const { key, value } of entries) {
       invariant(last === undefined || Buffer.compare(last, key) < 0, 'appended out of order');
@@ -134,27 +134,27 @@ export class OrderedTree extends CountedTree {
     }
   }
 
-  private pathTo(key: Buffer): Step[] {
-    return pathTo(this.pages, this.root, aimAtKey(key));
+  private pathTo(key: Buffer): PathStep[] {
+    return pathTo(this.pages, this.root, selectByKey(key));
   }
 
-  private pathsTo(keys: readonly Buffer[]): Step[][] {
-    return descend(this.pages, this.root, keys.map(aimAtKey));
+  private pathsTo(keys: readonly Buffer[]): PathStep[][] {
+    return descend(this.pages, this.root, keys.map(selectByKey));
   }
 }
 
-function holdsAtEnd(path: Path, key: Buffer): boolean {
-  return path.length > 0 && holdsKey(leafOf(path), path.at(-1)!.row, key);
+function pathHasKey(path: Path, key: Buffer): boolean {
+  return path.length > 0 && hasKeyAt(leafOf(path), path.at(-1)!.index, key);
 }
 
 function valueAt(path: Path): Buffer {
-  return stringAt(leafOf(path).strings, 2 * path.at(-1)!.row + 1);
+  return stringAt(leafOf(path).strings, 2 * path.at(-1)!.index + 1);
 }
 
-function entryAt(strings: ByteList, row: number): TreeEntry {
-  return { key: stringAt(strings, 2 * row), value: stringAt(strings, 2 * row + 1) };
+function entryAt(strings: ByteList, index: number): TreeEntry {
+  return { key: stringAt(strings, 2 * index), value: stringAt(strings, 2 * index + 1) };
 }
 
 function keyRank(path: Path, key: Buffer): KeyRank {
-  return { rank: rankOf(path), found: holdsAtEnd(path, key) };
+  return { rank: rankOf(path), found: pathHasKey(path, key) };
 }

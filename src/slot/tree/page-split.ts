@@ -7,85 +7,86 @@
  * - `first`: pieces are filled from the first row on, and the rest is at the end, where the next rows are expected
  * - `last`: the same from the other end
  */
-import { rowsOf, sizeOfRows, type TreePage } from './page.js';
+import { cellCount, sizeOfCells, type TreePage } from './page.js';
 
-export type Filling = 'even' | 'first' | 'last';
+export type FillPolicy = 'even' | 'first' | 'last';
 
 /** The rows at which pieces begin, the first of them 0; none for a page without rows. */
-export function cutsOf(page: TreePage, bytesTarget: number, filling: Filling): number[] {
-  const rows = rowsOf(page);
-  if (rows === 0) return [];
-  if (fits(page, 0, rows, bytesTarget)) return [0];
-  if (filling === 'even') return cutEvenly(page, bytesTarget);
-  return filling === 'first' ? fillForwards(page, bytesTarget) : fillBackwards(page, bytesTarget);
+export function computeSplitPoints(page: TreePage, bytesTarget: number, fillPolicy: FillPolicy): number[] {
+  const cells = cellCount(page);
+  if (cells === 0) return [];
+  if (fitsInPage(page, 0, cells, bytesTarget)) return [0];
+  if (fillPolicy === 'even') return splitEvenly(page, bytesTarget);
+  return fillPolicy === 'first' ? fillForward(page, bytesTarget) : fillBackward(page, bytesTarget);
 }
 
 /** Whether these rows may be one page. */
-export function fits(page: TreePage, from: number, to: number, bytesTarget: number): boolean {
-  return to - from <= soleRows(page) || sizeOfRows(page, from, to) <= bytesTarget;
+export function fitsInPage(page: TreePage, from: number, to: number, bytesTarget: number): boolean {
+  return to - from <= unsplittableCells(page) || sizeOfCells(page, from, to) <= bytesTarget;
 }
 
 /** Pages with this many rows are never cut for their size. */
-export function soleRows(page: TreePage): number {
+export function unsplittableCells(page: TreePage): number {
   return page.kind === 'leaf' ? 1 : 3;
 }
 
 /** A page is joined with a neighbour when it is smaller than this part of the target. */
-const UNDERFULL_SHARE = 1 / 3;
+const UNDERFULL_FRACTION = 1 / 3;
 
-export function isSlim(
+export function isUnderfullSize(
   kind: TreePage['kind'],
-  rows: number,
+  cells: number,
   sizeBytes: number,
   bytesTarget: number,
 ): boolean {
-  return (kind === 'inner' && rows < 2) || sizeBytes < bytesTarget * UNDERFULL_SHARE;
+  return (kind === 'inner' && cells < 2) || sizeBytes < bytesTarget * UNDERFULL_FRACTION;
 }
 
-function cutEvenly(page: TreePage, bytesTarget: number): number[] {
-  const cuts: number[] = [];
-  const waiting: [from: number, to: number][] = [[0, rowsOf(page)]];
-  for (let piece = waiting.pop(); piece !== undefined; piece = waiting.pop()) {
-    const [from, to] = piece;
-    if (fits(page, from, to, bytesTarget)) {
-      cuts.push(from);
+function splitEvenly(page: TreePage, bytesTarget: number): number[] {
+  const splitPoints: number[] = [];
+  const pending: [from: number, to: number][] = [[0, cellCount(page)]];
+  for (let range = pending.pop(); range !== undefined; range = pending.pop()) {
+    const [from, to] = range;
+    if (fitsInPage(page, from, to, bytesTarget)) {
+      splitPoints.push(from);
       continue;
     }
-    const middle = middleOf(page, from, to);
-    waiting.push([middle, to], [from, middle]);
+    const middle = findMidpoint(page, from, to);
+    pending.push([middle, to], [from, middle]);
   }
-  return cuts;
+  return splitPoints;
 }
 
 /** The row that halves the bytes most evenly, with at least two children on either side of an inner page. */
-function middleOf(page: TreePage, from: number, to: number): number {
-  const rowsMin = page.kind === 'leaf' ? 1 : 2;
-  let low = from + rowsMin;
-  let high = to - rowsMin;
+function findMidpoint(page: TreePage, from: number, to: number): number {
+  const cellsMin = page.kind === 'leaf' ? 1 : 2;
+  let low = from + cellsMin;
+  let high = to - cellsMin;
   while (low < high) {
-    const row = (low + high) >>> 1;
-    if (sizeOfRows(page, from, row) < sizeOfRows(page, row, to)) low = row + 1;
-    else high = row;
+    const index = (low + high) >>> 1;
+    if (sizeOfCells(page, from, index) < sizeOfCells(page, index, to)) low = index + 1;
+    else high = index;
   }
-  const uneven = (row: number): number => Math.abs(sizeOfRows(page, from, row) - sizeOfRows(page, row, to));
-  return low > from + rowsMin && uneven(low - 1) <= uneven(low) ? low - 1 : low;
+  const imbalance = (index: number): number =>
+    Math.abs(sizeOfCells(page, from, index) - sizeOfCells(page, index, to));
+  return low > from + cellsMin && imbalance(low - 1) <= imbalance(low) ? low - 1 : low;
 }
 
-function fillForwards(page: TreePage, bytesTarget: number): number[] {
-  const cuts = [0];
-  for (let row = 1; row < rowsOf(page); row++) {
-    if (!fits(page, cuts.at(-1)!, row + 1, bytesTarget)) cuts.push(row);
+function fillForward(page: TreePage, bytesTarget: number): number[] {
+  const splitPoints = [0];
+  for (let index = 1; index < cellCount(page); index++) {
+    if (!fitsInPage(page, splitPoints.at(-1)!, index + 1, bytesTarget)) splitPoints.push(index);
   }
-  return cuts;
+  return splitPoints;
 }
 
-function fillBackwards(page: TreePage, bytesTarget: number): number[] {
-  const cuts: number[] = [];
-  let to = rowsOf(page);
-  for (let row = to - 1; row > 0; row--) {
-    if (fits(page, row - 1, to, bytesTarget)) continue;
-    cuts.push(row);
-    to = row;
+function fillBackward(page: TreePage, bytesTarget: number): number[] {
+  const splitPoints: number[] = [];
+  let to = cellCount(page);
+  for (let index = to - 1; index > 0; index--) {
+    if (fitsInPage(page, index - 1, to, bytesTarget)) continue;
+    splitPoints.push(index);
+    to = index;
   }
-  return [0, ...cuts.reverse()];
+  return [0, ...splitPoints.reverse()];
 }

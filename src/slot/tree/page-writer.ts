@@ -5,19 +5,19 @@
  * before new ones are allocated. Numbers that are left over are freed.
  */
 import { invariant } from '../../util/assert.js';
-import { listOf, NO_BYTES, stringAt } from './byte-list.js';
+import { byteListOf, NO_BYTES, stringAt } from './byte-list.js';
 import {
-  countOf,
+  cellCount,
+  concatSlices,
   type InnerPage,
-  joinRows,
   type PageNumber,
-  type RowSlice,
-  rowsOf,
-  samePage,
-  separatorOf,
+  type PageSlice,
+  pagesEqual,
+  shortestSeparator,
+  subtreeCount,
   type TreePage,
 } from './page.js';
-import { cutsOf, type Filling } from './page-split.js';
+import { computeSplitPoints, type FillPolicy } from './page-split.js';
 import type { Pages, TreeRoot, TreeShape } from './tree.js';
 
 /** What a page's parent keeps of it. */
@@ -28,14 +28,14 @@ export interface Child {
 }
 
 /** One level's content, before it is cut into pages. */
-export interface Draft {
+export interface PageDraft {
   readonly page: TreePage;
   /** Its bound in the parent. */
   readonly separator: Buffer;
 }
 
 /** A page that this content takes the place of. */
-export interface Replaced {
+export interface ReplacedPage {
   readonly number: PageNumber;
   readonly page: TreePage;
 }
@@ -52,30 +52,30 @@ export class PageWriter {
   }
 
   /** Stores a content as pages, and frees the replaced pages whose numbers it doesn't reuse. */
-  store(draft: Draft, replaced: readonly Replaced[], filling: Filling): Child[] {
-    const drafts = this.cut(draft, filling);
+  store(draft: PageDraft, replaced: readonly ReplacedPage[], fillPolicy: FillPolicy): Child[] {
+    const drafts = this.split(draft, fillPolicy);
     const unused = [...replaced];
-    const kept = drafts.map(({ page }) => {
-      const same = unused.findIndex((old) => samePage(old.page, page));
-      return same < 0 ? undefined : unused.splice(same, 1)[0]!.number;
+    const unchangedNumbers = drafts.map(({ page }) => {
+      const matchIndex = unused.findIndex((old) => pagesEqual(old.page, page));
+      return matchIndex < 0 ? undefined : unused.splice(matchIndex, 1)[0]!.number;
     });
     const children = drafts.map(({ page, separator }, i) => {
-      const number = kept[i] ?? this.write(unused.shift()?.number ?? this.allocate(), page);
-      return { number, count: countOf(page), separator };
+      const number = unchangedNumbers[i] ?? this.write(unused.shift()?.number ?? this.allocate(), page);
+      return { number, count: subtreeCount(page), separator };
     });
     const count = children.reduce((sum, child) => sum + child.count, 0);
-    if (count !== countOf(draft.page))
-      invariant(false, 'cutting a page changes its count', { before: countOf(draft.page), count });
+    if (count !== subtreeCount(draft.page))
+      invariant(false, 'cutting a page changes its count', { before: subtreeCount(draft.page), count });
     for (const { number } of unused) this.pages.free(number);
     return children;
   }
 
-  private cut({ page, separator }: Draft, filling: Filling): Draft[] {
-    const cuts = cutsOf(page, this.shape.pageBytesTarget, filling);
-    if (cuts.length === 1) return [{ page, separator }];
-    return cuts.map((from, i) => ({
-      page: joinRows(page, [rowsFrom(page, from, cuts[i + 1] ?? rowsOf(page))]),
-      separator: i === 0 ? separator : separatorAtCut(page, from),
+  private split({ page, separator }: PageDraft, fillPolicy: FillPolicy): PageDraft[] {
+    const splitPoints = computeSplitPoints(page, this.shape.pageBytesTarget, fillPolicy);
+    if (splitPoints.length === 1) return [{ page, separator }];
+    return splitPoints.map((from, i) => ({
+      page: concatSlices(page, [pageSlice(page, from, splitPoints[i + 1] ?? cellCount(page))]),
+      separator: i === 0 ? separator : separatorAtSplit(page, from),
     }));
   }
 
@@ -91,36 +91,41 @@ export class PageWriter {
   }
 
   /** The root for a change that left the root page as it was: only `nextPage` may have grown. */
-  sameTop(root: TreeRoot): TreeRoot {
+  unchangedRoot(root: TreeRoot): TreeRoot {
     return this.nextPage === root.nextPage ? root : { ...root, nextPage: this.nextPage };
   }
 
   /** Stores the top level's content, adding or removing levels as needed, and returns the new root. */
-  crown(draft: Draft, replaced: readonly Replaced[], filling: Filling, height: number): TreeRoot {
-    const count = countOf(draft.page);
+  storeRoot(
+    draft: PageDraft,
+    replaced: readonly ReplacedPage[],
+    fillPolicy: FillPolicy,
+    height: number,
+  ): TreeRoot {
+    const count = subtreeCount(draft.page);
     if (count === 0) {
-      this.store(draft, replaced, filling);
+      this.store(draft, replaced, fillPolicy);
       return { page: 0, height: 0, count: 0, nextPage: this.nextPage };
     }
-    if (draft.page.kind === 'inner' && rowsOf(draft.page) === 1) {
+    if (draft.page.kind === 'inner' && cellCount(draft.page) === 1) {
       for (const { number } of replaced) this.pages.free(number);
-      return this.lowered(draft.page.children[0]!, height - 1, count);
+      return this.collapseRoot(draft.page.children[0]!, height - 1, count);
     }
     let levels = height;
-    let children = this.store(draft, replaced, filling);
+    let children = this.store(draft, replaced, fillPolicy);
     for (; children.length > 1; levels++) {
-      children = this.store({ page: this.innerOf(children), separator: NO_BYTES }, [], filling);
+      children = this.store({ page: this.buildInnerPage(children), separator: NO_BYTES }, [], fillPolicy);
     }
     return { page: children[0]!.number, height: levels, count, nextPage: this.nextPage };
   }
 
   /** Frees pages with a single child from `top` down; the first other page becomes the root. */
-  private lowered(top: PageNumber, height: number, count: number): TreeRoot {
+  private collapseRoot(top: PageNumber, height: number, count: number): TreeRoot {
     let number = top;
     let levels = height;
     for (;;) {
       const page = this.pages.read(number);
-      if (page.kind === 'leaf' || rowsOf(page) > 1) break;
+      if (page.kind === 'leaf' || cellCount(page) > 1) break;
       this.pages.free(number);
       number = page.children[0]!;
       levels--;
@@ -129,7 +134,7 @@ export class PageWriter {
   }
 
   /** An inner page of these children. The first separator is left empty, since the parent holds that bound. */
-  innerOf(children: readonly Child[]): InnerPage {
+  buildInnerPage(children: readonly Child[]): InnerPage {
     return {
       kind: 'inner',
       children: children.map(({ number }) => number),
@@ -137,26 +142,26 @@ export class PageWriter {
       separators:
         this.shape.width === 1
           ? undefined
-          : listOf(children.map(({ separator }, i) => (i === 0 ? NO_BYTES : separator))),
+          : byteListOf(children.map(({ separator }, i) => (i === 0 ? NO_BYTES : separator))),
     };
   }
 }
 
-export function rowsFrom(page: TreePage, from: number, to: number): RowSlice {
+export function pageSlice(page: TreePage, from: number, to: number): PageSlice {
   return { page, from, to, separator: NO_BYTES };
 }
 
-export function wholeOf({ page, separator }: Draft): RowSlice {
-  return { page, from: 0, to: rowsOf(page), separator };
+export function draftSlice({ page, separator }: PageDraft): PageSlice {
+  return { page, from: 0, to: cellCount(page), separator };
 }
 
-export function separatorOfRow(page: TreePage, row: number): Buffer {
+export function separatorOfChild(page: TreePage, index: number): Buffer {
   const { separators } = page as InnerPage;
-  return separators === undefined ? NO_BYTES : stringAt(separators, row);
+  return separators === undefined ? NO_BYTES : stringAt(separators, index);
 }
 
-function separatorAtCut(page: TreePage, row: number): Buffer {
-  if (page.kind === 'inner') return separatorOfRow(page, row);
+function separatorAtSplit(page: TreePage, index: number): Buffer {
+  if (page.kind === 'inner') return separatorOfChild(page, index);
   if (page.width === 1) return NO_BYTES;
-  return separatorOf(stringAt(page.strings, 2 * (row - 1)), stringAt(page.strings, 2 * row));
+  return shortestSeparator(stringAt(page.strings, 2 * (index - 1)), stringAt(page.strings, 2 * index));
 }

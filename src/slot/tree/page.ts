@@ -15,20 +15,20 @@
 import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
 import {
   type ByteList,
+  byteListOf,
   bytesBetween,
-  closed,
   compareAt,
   compareWithin,
-  contentOf,
-  endOf,
-  joinLists,
+  concatLists,
+  endOffset,
   type ListSlice,
-  listOf,
+  listsEqual,
   NO_BYTES,
-  type OpenList,
-  openList,
-  sameList,
-  sameNumbers,
+  numbersEqual,
+  packList,
+  rawContent,
+  type UnpackedList,
+  unpackedListOf,
 } from './byte-list.js';
 
 /** From 1 to 2^32 - 1; 0 stands for no page. */
@@ -52,7 +52,7 @@ export interface InnerPage {
 }
 
 /** The rows of a page from `from` up to but excluding `to`. */
-export interface RowSlice {
+export interface PageSlice {
   readonly page: TreePage;
   readonly from: number;
   readonly to: number;
@@ -65,112 +65,114 @@ const PAGE_NUMBER_MAX = 0xffffffff;
 /** Estimated bytes of a string's length, and of a child's number and count: about their usual varints. */
 export const LENGTH_BYTES = 2;
 export const CHILD_BYTES = 6;
-const BLANK = listOf([NO_BYTES]);
+const EMPTY_SEPARATOR = byteListOf([NO_BYTES]);
 
-export function rowsOf(page: TreePage): number {
+export function cellCount(page: TreePage): number {
   return page.kind === 'leaf' ? page.strings.count / page.width : page.children.length;
 }
 
 /** Entries in the page and below. */
-export function countOf(page: TreePage): number {
-  if (page.kind === 'leaf') return rowsOf(page);
+export function subtreeCount(page: TreePage): number {
+  if (page.kind === 'leaf') return cellCount(page);
   let count = 0;
-  for (const below of page.counts) count += below;
+  for (const childCount of page.counts) count += childCount;
   return count;
 }
 
 /** Estimated size of the rows as a page of their own. */
-export function sizeOfRows(page: TreePage, from: number, to: number): number {
-  const rows = to - from;
-  if (rows <= 0) return 0;
+export function sizeOfCells(page: TreePage, from: number, to: number): number {
+  const cells = to - from;
+  if (cells <= 0) return 0;
   if (page.kind === 'leaf') {
     const { strings, width } = page;
-    return bytesBetween(strings, from * width, to * width) + rows * width * LENGTH_BYTES;
+    return bytesBetween(strings, from * width, to * width) + cells * width * LENGTH_BYTES;
   }
   const { separators } = page;
-  if (separators === undefined) return rows * CHILD_BYTES;
-  return bytesBetween(separators, from + 1, to) + rows * (CHILD_BYTES + LENGTH_BYTES);
+  if (separators === undefined) return cells * CHILD_BYTES;
+  return bytesBetween(separators, from + 1, to) + cells * (CHILD_BYTES + LENGTH_BYTES);
 }
 
-export function sizeOf(page: TreePage): number {
-  return sizeOfRows(page, 0, rowsOf(page));
+export function pageSize(page: TreePage): number {
+  return sizeOfCells(page, 0, cellCount(page));
 }
 
-/** Joins the slices' rows into one page, however large. All slices must be of the same kind of page as `like`. */
-export function joinRows(like: TreePage, slices: readonly RowSlice[]): TreePage {
-  const parts = slices.filter(({ from, to }) => from < to);
-  return like.kind === 'leaf' ? joinLeaves(like.width, parts) : joinInners(like, parts);
+/** Joins the slices' rows into one page, however large. All slices must be of the same kind of page as `template`. */
+export function concatSlices(template: TreePage, slices: readonly PageSlice[]): TreePage {
+  const pageSlices = slices.filter(({ from, to }) => from < to);
+  return template.kind === 'leaf'
+    ? concatLeaves(template.width, pageSlices)
+    : concatInnerPages(template, pageSlices);
 }
 
-function joinLeaves(width: 1 | 2, parts: readonly RowSlice[]): LeafPage {
-  const slices = parts.map(({ page, from, to }) => {
+function concatLeaves(width: 1 | 2, pageSlices: readonly PageSlice[]): LeafPage {
+  const slices = pageSlices.map(({ page, from, to }) => {
     const { strings } = page as LeafPage;
     return { list: strings, from: from * width, to: to * width };
   });
-  return leafOfLists(width, slices);
+  return leafFromSlices(width, slices);
 }
 
-export function leafOfLists(width: 1 | 2, slices: readonly ListSlice[]): LeafPage {
-  return { kind: 'leaf', width, strings: joinLists(slices) };
+export function leafFromSlices(width: 1 | 2, slices: readonly ListSlice[]): LeafPage {
+  return { kind: 'leaf', width, strings: concatLists(slices) };
 }
 
-function joinInners(like: InnerPage, parts: readonly RowSlice[]): InnerPage {
-  const children = parts.flatMap(({ page, from, to }) => (page as InnerPage).children.slice(from, to));
-  const counts = parts.flatMap(({ page, from, to }) => (page as InnerPage).counts.slice(from, to));
-  if (like.separators === undefined) return { kind: 'inner', children, counts, separators: undefined };
+function concatInnerPages(template: InnerPage, pageSlices: readonly PageSlice[]): InnerPage {
+  const children = pageSlices.flatMap(({ page, from, to }) => (page as InnerPage).children.slice(from, to));
+  const counts = pageSlices.flatMap(({ page, from, to }) => (page as InnerPage).counts.slice(from, to));
+  if (template.separators === undefined) return { kind: 'inner', children, counts, separators: undefined };
   const slices: ListSlice[] = [];
-  parts.forEach(({ page, from, to, separator }, i) => {
+  pageSlices.forEach(({ page, from, to, separator }, i) => {
     const { separators } = page as InnerPage;
     if (i > 0 && from > 0) {
       slices.push({ list: separators!, from, to });
       return;
     }
-    slices.push({ list: i === 0 ? BLANK : listOf([separator]), from: 0, to: 1 });
+    slices.push({ list: i === 0 ? EMPTY_SEPARATOR : byteListOf([separator]), from: 0, to: 1 });
     slices.push({ list: separators!, from: from + 1, to });
   });
-  return { kind: 'inner', children, counts, separators: joinLists(slices) };
+  return { kind: 'inner', children, counts, separators: concatLists(slices) };
 }
 
-export function samePage(a: TreePage, b: TreePage): boolean {
+export function pagesEqual(a: TreePage, b: TreePage): boolean {
   if (a === b) return true;
-  if (a.kind === 'leaf') return b.kind === 'leaf' && a.width === b.width && sameList(a.strings, b.strings);
-  if (b.kind === 'leaf' || !sameNumbers(a.children, b.children) || !sameNumbers(a.counts, b.counts))
+  if (a.kind === 'leaf') return b.kind === 'leaf' && a.width === b.width && listsEqual(a.strings, b.strings);
+  if (b.kind === 'leaf' || !numbersEqual(a.children, b.children) || !numbersEqual(a.counts, b.counts))
     return false;
   if (a.separators === undefined || b.separators === undefined) return a.separators === b.separators;
-  return sameList(a.separators, b.separators);
+  return listsEqual(a.separators, b.separators);
 }
 
 /** The first row whose key is at or above `key`; the number of rows where there is none. */
-export function rowOfKey(leaf: LeafPage, key: Buffer): number {
-  return firstAtOrAbove(leaf.strings, leaf.width, rowsOf(leaf), key);
+export function findKeyIndex(leaf: LeafPage, key: Buffer): number {
+  return lowerBound(leaf.strings, leaf.width, cellCount(leaf), key);
 }
 
-export function holdsKey(leaf: LeafPage, row: number, key: Buffer): boolean {
-  return row < rowsOf(leaf) && compareAt(leaf.strings, row * leaf.width, key) === 0;
+export function hasKeyAt(leaf: LeafPage, index: number, key: Buffer): boolean {
+  return index < cellCount(leaf) && compareAt(leaf.strings, index * leaf.width, key) === 0;
 }
 
 /** The child below which `key` belongs. */
-export function childOfKey(page: InnerPage, key: Buffer): number {
+export function findChildIndex(page: InnerPage, key: Buffer): number {
   const { separators, children } = page;
-  const row = firstAtOrAbove(separators!, 1, children.length, key);
-  return row < children.length && compareAt(separators!, row, key) === 0 ? row : Math.max(0, row - 1);
+  const index = lowerBound(separators!, 1, children.length, key);
+  return index < children.length && compareAt(separators!, index, key) === 0 ? index : Math.max(0, index - 1);
 }
 
 /** Whether `key` belongs before the child of this row, which is not the first. */
-export function separatorIsAbove(page: InnerPage, row: number, key: Buffer): boolean {
-  return compareAt(page.separators!, row, key) > 0;
+export function isKeyBeforeChild(page: InnerPage, index: number, key: Buffer): boolean {
+  return compareAt(page.separators!, index, key) > 0;
 }
 
 /** The shortest string that is above `below` and not above `above`: a prefix of `above`. */
-export function separatorOf(below: Buffer, above: Buffer): Buffer {
+export function shortestSeparator(below: Buffer, above: Buffer): Buffer {
   let common = 0;
   while (common < below.length && below[common] === above[common]) common++;
   return above.subarray(0, common + 1);
 }
 
-function firstAtOrAbove(list: ByteList, width: number, rows: number, key: Buffer): number {
+function lowerBound(list: ByteList, width: number, cells: number, key: Buffer): number {
   let low = 0;
-  let high = rows;
+  let high = cells;
   while (low < high) {
     const middle = (low + high) >>> 1;
     if (compareAt(list, middle * width, key) < 0) low = middle + 1;
@@ -181,8 +183,8 @@ function firstAtOrAbove(list: ByteList, width: number, rows: number, key: Buffer
 
 export function encodePage(page: TreePage): Buffer {
   const strings = stringsOf(page);
-  const out = new ByteWriter(sizeOf(page) + 16);
-  out.u8(VERSION).u8(kindCode(page)).varint(rowsOf(page));
+  const out = new ByteWriter(pageSize(page) + 16);
+  out.u8(VERSION).u8(kindCode(page)).varint(cellCount(page));
   if (page.kind === 'inner') {
     for (const [i, child] of page.children.entries()) out.varint(child).varint(page.counts[i]!);
   }
@@ -193,12 +195,12 @@ export function encodePage(page: TreePage): Buffer {
 function writeStrings(out: ByteWriter, strings: ByteList): void {
   let start = 0;
   for (let i = 0; i < strings.count; i++) {
-    const end = endOf(strings, i);
+    const end = endOffset(strings, i);
     out.varint(end - start);
     start = end;
   }
-  const content = contentOf(strings);
-  if (typeof content === 'string') out.characters(content);
+  const content = rawContent(strings);
+  if (typeof content === 'string') out.rawLatin1(content);
   else out.raw(content);
 }
 
@@ -209,24 +211,24 @@ export function decodePage(bytes: Buffer): TreePage {
   if (version !== VERSION) throw new FormatError(`page version ${version}, known is ${VERSION}`);
   const kind = input.u8();
   if (kind > 3) throw new FormatError(`page kind ${kind}`);
-  const rows = input.varint();
-  if (rows === 0) throw new FormatError('a page without rows');
+  const cells = input.varint();
+  if (cells === 0) throw new FormatError('a page without rows');
   if (kind < 2) {
     const width = kind === 0 ? 1 : 2;
-    const strings = readStrings(input, rows * width);
+    const strings = readStrings(input, cells * width);
     input.end();
-    if (width === 2) checkOrder(strings, 2, rows);
-    return { kind: 'leaf', width, strings: closed(strings) };
+    if (width === 2) checkOrder(strings, 2, cells);
+    return { kind: 'leaf', width, strings: packList(strings) };
   }
   const children: PageNumber[] = [];
   const counts: number[] = [];
-  for (let i = 0; i < rows; i++) {
+  for (let i = 0; i < cells; i++) {
     children.push(input.varint());
     counts.push(input.varint());
   }
-  const separators = kind === 2 ? undefined : readStrings(input, rows);
+  const separators = kind === 2 ? undefined : readStrings(input, cells);
   input.end();
-  return innerOf(children, counts, separators);
+  return validateInnerPage(children, counts, separators);
 }
 
 function kindCode(page: TreePage): number {
@@ -239,35 +241,35 @@ function stringsOf(page: TreePage): ByteList | undefined {
 }
 
 /** Each length takes at least a byte of input, so a huge count from a damaged source fails before much is allocated. */
-function readStrings(input: ByteReader, count: number): OpenList {
+function readStrings(input: ByteReader, count: number): UnpackedList {
   const ends: number[] = [];
   let end = 0;
   for (let i = 0; i < count; i++) {
     end += input.varint();
     ends.push(end);
   }
-  return openList(input.raw(end), ends);
+  return unpackedListOf(input.raw(end), ends);
 }
 
-function innerOf(
+function validateInnerPage(
   children: readonly PageNumber[],
   counts: readonly number[],
-  separators: OpenList | undefined,
+  separators: UnpackedList | undefined,
 ): InnerPage {
   for (const child of children) {
     if (child === 0 || child > PAGE_NUMBER_MAX) throw new FormatError(`page number ${child}`);
   }
   if (counts.includes(0)) throw new FormatError('a child without entries');
-  const page: InnerPage = { kind: 'inner', children, counts, separators: separators && closed(separators) };
-  if (!Number.isSafeInteger(countOf(page))) throw new FormatError('more entries than can be counted');
+  const page: InnerPage = { kind: 'inner', children, counts, separators: separators && packList(separators) };
+  if (!Number.isSafeInteger(subtreeCount(page))) throw new FormatError('more entries than can be counted');
   if (separators === undefined) return page;
   if (separators.ends[0] !== 0) throw new FormatError('a separator before the first child');
   checkOrder(separators, 1, children.length);
   return page;
 }
 
-function checkOrder(list: OpenList, width: number, rows: number): void {
-  for (let i = 1; i < rows; i++) {
+function checkOrder(list: UnpackedList, width: number, cells: number): void {
+  for (let i = 1; i < cells; i++) {
     if (compareWithin(list, (i - 1) * width, i * width) >= 0) {
       throw new FormatError(`rows ${i - 1} and ${i} out of order`);
     }

@@ -7,9 +7,9 @@
 import { invariant } from '../../util/assert.js';
 import { stringAt } from './byte-list.js';
 import { CountedTree } from './counted-tree.js';
-import { appendAll, insertAtRank, replaceRow } from './mutations.js';
-import { type Direction, entriesOf, ranksOf } from './range-scan.js';
-import { aimAtRank, leafOf, type Pages, type Path, pathTo, type Step, type TreeRoot } from './tree.js';
+import { appendAll, insertAtRank, replaceEntry } from './mutations.js';
+import { type Direction, scanEntries, scanRanksOfValue } from './range-scan.js';
+import { leafOf, type Pages, type Path, type PathStep, pathTo, selectByRank, type TreeRoot } from './tree.js';
 
 export class PositionalTree extends CountedTree {
   constructor(pages: Pages, root: TreeRoot, pageBytesTarget?: number) {
@@ -32,23 +32,23 @@ export class PositionalTree extends CountedTree {
   setAt(rank: number, value: Buffer): Buffer | undefined {
     const path = this.pathTo(rank);
     if (path === undefined) return undefined;
-    const before = valueAt(path);
-    if (before.equals(value)) return before;
-    this.root = replaceRow(this.pages, this.shape, this.root, path, 1, [value]);
-    return before;
+    const previous = valueAt(path);
+    if (previous.equals(value)) return previous;
+    this.root = replaceEntry(this.pages, this.shape, this.root, path, 1, [value]);
+    return previous;
   }
 
   /** Removes a value, and returns it. */
   removeAt(rank: number): Buffer | undefined {
     const path = this.pathTo(rank);
     if (path === undefined) return undefined;
-    this.root = replaceRow(this.pages, this.shape, this.root, path, 1, []);
+    this.root = replaceEntry(this.pages, this.shape, this.root, path, 1, []);
     return valueAt(path);
   }
 
   /** Appends the values in this order. */
   pushLast(values: Iterable<Buffer>): void {
-    this.root = appendAll(this.pages, this.shape, this.root, rowsOfValues(values));
+    this.root = appendAll(this.pages, this.shape, this.root, toEntries(values));
   }
 
   /** Prepends the values, keeping their order. */
@@ -65,29 +65,29 @@ export class PositionalTree extends CountedTree {
   }
 
   ascend(from = 0, to = this.count): Generator<Buffer> {
-    return entriesOf(this.pages, this, from, to, 1, stringAt);
+    return scanEntries(this.pages, this, from, to, 1, stringAt);
   }
 
   /** Values from the one before `to` down to the one at `from`. */
   descend(from = 0, to = this.count): Generator<Buffer> {
-    return entriesOf(this.pages, this, from, to, -1, stringAt);
+    return scanEntries(this.pages, this, from, to, -1, stringAt);
   }
 
   /** Ranks of the value from `from` to before `to`. */
   ranksOf(value: Buffer, from: number, to: number, direction: Direction): Generator<number> {
-    return ranksOf(this.pages, this, value, from, to, direction);
+    return scanRanksOfValue(this.pages, this, value, from, to, direction);
   }
 
-  private pathTo(rank: number): Step[] | undefined {
+  private pathTo(rank: number): PathStep[] | undefined {
     if (rank < 0 || rank >= this.count) return undefined;
-    return pathTo(this.pages, this.root, aimAtRank(rank));
+    return pathTo(this.pages, this.root, selectByRank(rank));
   }
 }
 
-function* rowsOfValues(values: Iterable<Buffer>): Generator<readonly Buffer[]> {
+function* toEntries(values: Iterable<Buffer>): Generator<readonly Buffer[]> {
   for (const value of values) yield [value];
 }
 
 function valueAt(path: Path): Buffer {
-  return stringAt(leafOf(path).strings, path.at(-1)!.row);
+  return stringAt(leafOf(path).strings, path.at(-1)!.index);
 }

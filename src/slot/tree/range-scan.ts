@@ -6,9 +6,9 @@
  * only the inner pages at each restart.
  */
 import { invariant } from '../../util/assert.js';
-import { type ByteList, isAt, opened } from './byte-list.js';
-import { type InnerPage, type LeafPage, rowsOf } from './page.js';
-import { aimAtRank, descend, type Pages, prefetchAll, type TreeRoot } from './tree.js';
+import { type ByteList, equalsAt, unpackList } from './byte-list.js';
+import { cellCount, type InnerPage, type LeafPage } from './page.js';
+import { descend, type Pages, prefetchAll, selectByRank, type TreeRoot } from './tree.js';
 
 /** The first prefetch window, in pages. */
 const READ_AHEAD_PAGES_MIN = 4;
@@ -16,15 +16,15 @@ const READ_AHEAD_PAGES_MIN = 4;
 const WINDOW_PAGES_MAX = 256;
 
 /** A reader that has read this many entries is assumed to read the whole range, which is then announced (`Pages.willRead`). */
-const BEGUN_ENTRIES = 4096;
+const FULL_SCAN_THRESHOLD = 4096;
 
 /** Up to this many rows are taken out of a leaf one by one; for more it is unpacked whole, which costs as much as a dozen rows. */
-const FEW_ROWS = 16;
+const UNPACK_THRESHOLD = 16;
 
 export type Direction = 1 | -1;
 
 /** Rows of one leaf, from `from` up to but excluding `to`; read downwards if the direction is -1. */
-interface LeafRows {
+interface LeafRange {
   readonly leaf: LeafPage;
   readonly from: number;
   readonly to: number;
@@ -33,37 +33,37 @@ interface LeafRows {
 /** An inner page on the path, and how far its children were prefetched. */
 interface Level {
   readonly page: InnerPage;
-  row: number;
+  index: number;
   /** The first child, in the direction of reading, that was not prefetched. */
-  ahead: number;
+  prefetchFrom: number;
 }
 
 /**
  * The entries of the ranks from `from` up to but excluding `to`, upwards or downwards, as `entryAt` takes them from a leaf. Lazy: a page is
  * read when the reader gets there; so the tree must not have changed meanwhile.
  */
-export function* entriesOf<T>(
+export function* scanEntries<T>(
   pages: Pages,
   tree: { readonly root: TreeRoot },
   from: number,
   to: number,
   direction: Direction,
-  entryAt: (strings: ByteList, row: number) => T,
+  entryAt: (strings: ByteList, index: number) => T,
 ): Generator<T> {
   const { root } = tree;
-  for (const rows of leavesOf(pages, root, Math.max(0, from), Math.min(to, root.count), direction)) {
-    const isOpened = rows.to - rows.from > FEW_ROWS;
-    const strings = isOpened ? opened(rows.leaf.strings) : rows.leaf.strings;
-    const start = direction === 1 ? rows.from : rows.to - 1;
-    for (let row = start; row >= rows.from && row < rows.to; row += direction) {
+  for (const range of scanLeaves(pages, root, Math.max(0, from), Math.min(to, root.count), direction)) {
+    const shouldUnpack = range.to - range.from > UNPACK_THRESHOLD;
+    const strings = shouldUnpack ? unpackList(range.leaf.strings) : range.leaf.strings;
+    const start = direction === 1 ? range.from : range.to - 1;
+    for (let index = start; index >= range.from && index < range.to; index += direction) {
       invariant(tree.root === root, 'a tree was changed under its reader');
-      yield entryAt(strings, row);
+      yield entryAt(strings, index);
     }
   }
 }
 
-/** Like `entriesOf`, but yields the ranks of the values that equal `value`. Other values cost a comparison each, and no allocation. */
-export function* ranksOf(
+/** Like `scanEntries`, but yields the ranks of the values that equal `value`. Other values cost a comparison each, and no allocation. */
+export function* scanRanksOfValue(
   pages: Pages,
   tree: { readonly root: TreeRoot },
   value: Buffer,
@@ -73,47 +73,47 @@ export function* ranksOf(
 ): Generator<number> {
   const { root } = tree;
   let rank = direction === 1 ? from : to - 1;
-  for (const { leaf, ...rows } of leavesOf(pages, root, from, to, direction)) {
-    const start = direction === 1 ? rows.from : rows.to - 1;
-    for (let row = start; row >= rows.from && row < rows.to; row += direction, rank += direction) {
-      if (!isAt(leaf.strings, row, value)) continue;
+  for (const { leaf, ...range } of scanLeaves(pages, root, from, to, direction)) {
+    const start = direction === 1 ? range.from : range.to - 1;
+    for (let index = start; index >= range.from && index < range.to; index += direction, rank += direction) {
+      if (!equalsAt(leaf.strings, index, value)) continue;
       invariant(tree.root === root, 'a tree was changed under its reader');
       yield rank;
     }
   }
 }
 
-function* leavesOf(
+function* scanLeaves(
   pages: Pages,
   root: TreeRoot,
   from: number,
   to: number,
   direction: Direction,
-): Generator<LeafRows> {
-  let left = to - from;
-  let isTold = false;
-  if (left <= 0) return;
-  const [path] = descend(pages, root, [aimAtRank(direction === 1 ? from : to - 1)]);
-  const { page, row } = path!.at(-1)!;
+): Generator<LeafRange> {
+  let remaining = to - from;
+  let isAnnounced = false;
+  if (remaining <= 0) return;
+  const [path] = descend(pages, root, [selectByRank(direction === 1 ? from : to - 1)]);
+  const { page, index } = path!.at(-1)!;
   const levels = path!.slice(0, -1).map((step): Level => {
-    return { page: step.page as InnerPage, row: step.row, ahead: step.row + direction };
+    return { page: step.page as InnerPage, index: step.index, prefetchFrom: step.index + direction };
   });
   const window = { pages: READ_AHEAD_PAGES_MIN };
   let leaf: LeafPage | undefined = page as LeafPage;
-  let start = row;
+  let start = index;
   while (leaf !== undefined) {
-    const rows: LeafRows =
+    const range: LeafRange =
       direction === 1
-        ? { leaf, from: start, to: Math.min(rowsOf(leaf), start + left) }
-        : { leaf, from: Math.max(0, start + 1 - left), to: start + 1 };
-    yield rows;
-    left -= rows.to - rows.from;
-    if (!isTold && to - from - left > BEGUN_ENTRIES) {
-      isTold = true;
+        ? { leaf, from: start, to: Math.min(cellCount(leaf), start + remaining) }
+        : { leaf, from: Math.max(0, start + 1 - remaining), to: start + 1 };
+    yield range;
+    remaining -= range.to - range.from;
+    if (!isAnnounced && to - from - remaining > FULL_SCAN_THRESHOLD) {
+      isAnnounced = true;
       pages.willRead?.(to - from);
     }
-    leaf = left > 0 ? nextLeaf(pages, levels, direction, left, window) : undefined;
-    if (leaf !== undefined) start = direction === 1 ? 0 : rowsOf(leaf) - 1;
+    leaf = remaining > 0 ? nextLeaf(pages, levels, direction, remaining, window) : undefined;
+    if (leaf !== undefined) start = direction === 1 ? 0 : cellCount(leaf) - 1;
   }
 }
 
@@ -122,45 +122,45 @@ function nextLeaf(
   pages: Pages,
   levels: Level[],
   direction: Direction,
-  left: number,
+  remaining: number,
   window: { pages: number },
 ): LeafPage {
   let depth = levels.length - 1;
-  while (!hasRow(levels[depth]!.page, levels[depth]!.row + direction)) depth--;
-  levels[depth]!.row += direction;
+  while (!hasChild(levels[depth]!.page, levels[depth]!.index + direction)) depth--;
+  levels[depth]!.index += direction;
   for (;;) {
     const level = levels[depth]!;
-    if (level.row === level.ahead) nameAhead(pages, level, direction, left, window);
-    const page = pages.read(level.page.children[level.row]!);
+    if (level.index === level.prefetchFrom) prefetchChildren(pages, level, direction, remaining, window);
+    const page = pages.read(level.page.children[level.index]!);
     if (page.kind === 'leaf') return page;
     depth++;
-    const row = direction === 1 ? 0 : rowsOf(page) - 1;
-    levels[depth] = { page, row, ahead: row };
+    const index = direction === 1 ? 0 : cellCount(page) - 1;
+    levels[depth] = { page, index, prefetchFrom: index };
   }
 }
 
 /** Prefetches the next children, up to the window's size or the entries that are left to read. */
-function nameAhead(
+function prefetchChildren(
   pages: Pages,
   level: Level,
   direction: Direction,
-  left: number,
+  remaining: number,
   window: { pages: number },
 ): void {
   const { children, counts } = level.page;
   const wanted: number[] = [];
   let entries = 0;
-  let row = level.row;
-  while (hasRow(level.page, row) && entries < left && wanted.length < window.pages) {
-    wanted.push(children[row]!);
-    entries += counts[row]!;
-    row += direction;
+  let index = level.index;
+  while (hasChild(level.page, index) && entries < remaining && wanted.length < window.pages) {
+    wanted.push(children[index]!);
+    entries += counts[index]!;
+    index += direction;
   }
-  level.ahead = row;
+  level.prefetchFrom = index;
   window.pages = Math.min(2 * window.pages, WINDOW_PAGES_MAX);
   prefetchAll(pages, wanted);
 }
 
-function hasRow(page: InnerPage, row: number): boolean {
-  return row >= 0 && row < page.children.length;
+function hasChild(page: InnerPage, index: number): boolean {
+  return index >= 0 && index < page.children.length;
 }

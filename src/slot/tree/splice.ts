@@ -19,39 +19,45 @@
  * - All neighbours that may be needed, on all levels, are loaded in one prefetch.
  */
 import { pushAll } from '../../util/lists.js';
-import { type ByteList, listOf, NO_BYTES } from './byte-list.js';
+import { type ByteList, byteListOf, NO_BYTES } from './byte-list.js';
 import {
+  cellCount,
+  concatSlices,
   type InnerPage,
-  joinRows,
   type LeafPage,
   type PageNumber,
-  rowsOf,
-  sizeOf,
-  sizeOfRows,
+  pageSize,
+  sizeOfCells,
   type TreePage,
 } from './page.js';
-import { cutsOf, type Filling, fits, isSlim, soleRows } from './page-split.js';
+import {
+  computeSplitPoints,
+  type FillPolicy,
+  fitsInPage,
+  isUnderfullSize,
+  unsplittableCells,
+} from './page-split.js';
 import {
   type Child,
-  type Draft,
+  draftSlice,
+  type PageDraft,
   PageWriter,
-  type Replaced,
-  rowsFrom,
-  separatorOfRow,
-  wholeOf,
+  pageSlice,
+  type ReplacedPage,
+  separatorOfChild,
 } from './page-writer.js';
 import {
-  type Aim,
-  aimAtRank,
+  type ChildSelector,
   descend,
-  freeAll,
+  freeSubtrees,
   isAtEnd,
   isAtStart,
   type Pages,
   type Path,
+  type PathStep,
   prefetchAll,
   rankOf,
-  type Step,
+  selectByRank,
   type TreeRoot,
   type TreeShape,
 } from './tree.js';
@@ -69,39 +75,48 @@ export function splice(
   entries: ByteList,
 ): TreeRoot {
   const change = new Splice(pages, shape, root, left, right);
-  const top = change.run(entries);
-  const { stranded } = change;
-  return stranded === undefined ? top : joinNeighbours(pages, shape, top, aimAtRank(stranded));
+  const newRoot = change.run(entries);
+  const { orphanRank } = change;
+  return orphanRank === undefined ? newRoot : rebalancePath(pages, shape, newRoot, selectByRank(orphanRank));
 }
 
 /** Joins the underfull pages on one path with their neighbours. No entry changes. */
-export function joinNeighbours(pages: Pages, shape: TreeShape, root: TreeRoot, aim: Aim): TreeRoot {
-  let top = root;
-  let next: Aim | undefined = aim;
+export function rebalancePath(
+  pages: Pages,
+  shape: TreeShape,
+  root: TreeRoot,
+  selector: ChildSelector,
+): TreeRoot {
+  let newRoot = root;
+  let next: ChildSelector | undefined = selector;
   // Each pass deals with one stranded level, so the height of the tree bounds the passes.
-  for (let left = root.height; left > 0 && next !== undefined && top.height > 0; left--) {
-    const path = descend(pages, top, [next])[0]!;
-    const visit = new Splice(pages, shape, top, path, path, true);
-    top = visit.run(listOf([]));
-    next = visit.stranded === undefined ? undefined : aimAtRank(visit.stranded);
+  for (
+    let passesLeft = root.height;
+    passesLeft > 0 && next !== undefined && newRoot.height > 0;
+    passesLeft--
+  ) {
+    const path = descend(pages, newRoot, [next])[0]!;
+    const pass = new Splice(pages, shape, newRoot, path, path, true);
+    newRoot = pass.run(byteListOf([]));
+    next = pass.orphanRank === undefined ? undefined : selectByRank(pass.orphanRank);
   }
-  return top;
+  return newRoot;
 }
 
 const SIDES = ['left', 'right'] as const;
 type Side = (typeof SIDES)[number];
 
-interface Neighbour extends Replaced, Draft {}
+interface Sibling extends ReplacedPage, PageDraft {}
 
 class Splice {
   private readonly writer: PageWriter;
   /** The first and last row of the parent level that the content replaces. */
-  private firstRow = 0;
-  private lastRow = 0;
+  private firstIndex = 0;
+  private lastIndex = 0;
   /** The rank of the first entry of an underfull content that could not be joined with a neighbour. */
-  private lonely: number | undefined;
-  /** `lonely`, set once a page above that content was joined with another, so that it may have neighbours now. */
-  stranded: number | undefined;
+  private unmergedRank: number | undefined;
+  /** `unmergedRank`, set once a page above that content was joined with another, so that it may have neighbours now. */
+  orphanRank: number | undefined;
 
   constructor(
     private readonly pages: Pages,
@@ -110,7 +125,7 @@ class Splice {
     private readonly left: Path,
     private readonly right: Path,
     /** True if this splice only joins underfull pages, and changes no entry. */
-    private readonly visits = false,
+    private readonly isRebalanceOnly = false,
   ) {
     this.writer = new PageWriter(pages, shape, root);
   }
@@ -118,217 +133,223 @@ class Splice {
   run(entries: ByteList): TreeRoot {
     const added: LeafPage = { kind: 'leaf', width: this.shape.width, strings: entries };
     if (this.left.length === 0)
-      return this.writer.crown({ page: added, separator: NO_BYTES }, [], 'first', 1);
+      return this.writer.storeRoot({ page: added, separator: NO_BYTES }, [], 'first', 1);
     let draft = this.leafDraft(added);
-    this.nameNeighbours(draft);
+    this.prefetchSiblings(draft);
     this.freeBetween();
     for (let depth = this.leafDepth; depth > 0; depth--) {
-      const children = this.settle(depth, draft);
-      const recounted = this.recounted(depth - 1, children);
-      if (recounted === this.left[depth - 1]!.page && !this.visits) return this.writer.sameTop(this.root);
+      const children = this.storeLevel(depth, draft);
+      const updatedParent = this.tryUpdateCount(depth - 1, children);
+      if (updatedParent === this.left[depth - 1]!.page && !this.isRebalanceOnly)
+        return this.writer.unchangedRoot(this.root);
       const separator = this.separatorAt(depth - 1);
-      draft = { page: recounted ?? this.innerPage(depth - 1, children), separator };
+      draft = { page: updatedParent ?? this.buildInnerPage(depth - 1, children), separator };
     }
-    return this.writer.crown(draft, this.replacedAt(0), this.fillingAt(0), this.root.height);
+    return this.writer.storeRoot(draft, this.replacedAt(0), this.fillPolicyAt(0), this.root.height);
   }
 
   private get leafDepth(): number {
     return this.left.length - 1;
   }
 
-  private leafDraft(added: LeafPage): Draft {
+  private leafDraft(added: LeafPage): PageDraft {
     const left = this.left[this.leafDepth]!;
     const right = this.right[this.leafDepth]!;
-    const page = joinRows(added, [
-      rowsFrom(left.page, 0, left.row),
-      rowsFrom(added, 0, rowsOf(added)),
-      rowsFrom(right.page, right.row, rowsOf(right.page)),
+    const page = concatSlices(added, [
+      pageSlice(left.page, 0, left.index),
+      pageSlice(added, 0, cellCount(added)),
+      pageSlice(right.page, right.index, cellCount(right.page)),
     ]);
     return { page, separator: this.separatorAt(this.leafDepth) };
   }
 
   /** The usual case, without taking the page apart: one child, the same as before, and only its count may differ. */
-  private recounted(depth: number, children: readonly Child[]): TreePage | undefined {
+  private tryUpdateCount(depth: number, children: readonly Child[]): TreePage | undefined {
     const { page, number } = this.left[depth]!;
     const child = children[0];
-    const { firstRow: row, lastRow } = this;
-    if (page.kind === 'leaf' || number !== this.right[depth]!.number || row !== lastRow) return undefined;
-    if (child === undefined || children.length > 1 || child.number !== page.children[row]) return undefined;
-    if (child.count === page.counts[row]) return page;
-    return { ...page, counts: page.counts.with(row, child.count) };
+    const { firstIndex: index, lastIndex } = this;
+    if (page.kind === 'leaf' || number !== this.right[depth]!.number || index !== lastIndex) return undefined;
+    if (child === undefined || children.length > 1 || child.number !== page.children[index]) return undefined;
+    if (child.count === page.counts[index]) return page;
+    return { ...page, counts: page.counts.with(index, child.count) };
   }
 
-  private innerPage(depth: number, children: readonly Child[]): TreePage {
+  private buildInnerPage(depth: number, children: readonly Child[]): TreePage {
     const left = this.left[depth]!.page;
     const right = this.right[depth]!.page;
-    return joinRows(left, [
-      rowsFrom(left, 0, this.firstRow),
-      wholeOf({ page: this.writer.innerOf(children), separator: children[0]?.separator ?? NO_BYTES }),
-      rowsFrom(right, this.lastRow + 1, rowsOf(right)),
+    return concatSlices(left, [
+      pageSlice(left, 0, this.firstIndex),
+      draftSlice({
+        page: this.writer.buildInnerPage(children),
+        separator: children[0]?.separator ?? NO_BYTES,
+      }),
+      pageSlice(right, this.lastIndex + 1, cellCount(right)),
     ]);
   }
 
   /** Stores a level's content as pages, after joining it with neighbours if it is underfull. */
-  private settle(depth: number, draft: Draft): Child[] {
-    this.firstRow = this.left[depth - 1]!.row;
-    this.lastRow = this.right[depth - 1]!.row;
+  private storeLevel(depth: number, draft: PageDraft): Child[] {
+    this.firstIndex = this.left[depth - 1]!.index;
+    this.lastIndex = this.right[depth - 1]!.index;
     const replaced = this.replacedAt(depth);
-    const mustJoin = this.mustJoin(depth, draft.page);
-    const joined = mustJoin
-      ? this.withNeighbours(depth, draft, replaced)
-      : this.joinEnds(depth, draft, replaced);
-    if (joined !== draft) this.stranded ??= this.lonely;
-    else if (mustJoin && rowsOf(draft.page) > 0) this.lonely ??= rankOf(this.left.slice(0, depth));
-    return this.writer.store(joined, replaced, joined === draft ? this.fillingAt(depth) : 'even');
+    const mustMerge = this.mustMerge(depth, draft.page);
+    const merged = mustMerge
+      ? this.mergeWithSiblings(depth, draft, replaced)
+      : this.mergeUnderfullEnds(depth, draft, replaced);
+    if (merged !== draft) this.orphanRank ??= this.unmergedRank;
+    else if (mustMerge && cellCount(draft.page) > 0) this.unmergedRank ??= rankOf(this.left.slice(0, depth));
+    return this.writer.store(merged, replaced, merged === draft ? this.fillPolicyAt(depth) : 'even');
   }
 
-  private withNeighbours(depth: number, draft: Draft, replaced: Replaced[]): Draft {
-    let joined = draft;
+  private mergeWithSiblings(depth: number, draft: PageDraft, replaced: ReplacedPage[]): PageDraft {
+    let merged = draft;
     for (const mustFit of [true, false]) {
       for (const side of SIDES) {
-        const other = this.isUnderfull(joined.page) ? this.neighbour(side, depth) : undefined;
-        if (other === undefined) continue;
-        const helps = mustFit ? this.fitTogether(side, joined, other) : rowsOf(other.page) > 1;
-        if (helps) joined = this.takeIn(side, joined, other, replaced);
+        const sibling = this.isUnderfull(merged.page) ? this.readSibling(side, depth) : undefined;
+        if (sibling === undefined) continue;
+        const shouldMerge = mustFit ? this.fitTogether(side, merged, sibling) : cellCount(sibling.page) > 1;
+        if (shouldMerge) merged = this.absorbSibling(side, merged, sibling, replaced);
       }
     }
-    return joined;
+    return merged;
   }
 
-  private joinEnds(depth: number, draft: Draft, replaced: Replaced[]): Draft {
-    let joined = draft;
-    for (const [side, end] of this.smallEnds(depth, draft.page)) {
-      const other = this.neighbour(side, depth);
-      if (other === undefined || sizeOf(other.page) + end > this.shape.pageBytesTarget) continue;
-      joined = this.takeIn(side, joined, other, replaced);
+  private mergeUnderfullEnds(depth: number, draft: PageDraft, replaced: ReplacedPage[]): PageDraft {
+    let merged = draft;
+    for (const [side, end] of this.underfullEnds(depth, draft.page)) {
+      const sibling = this.readSibling(side, depth);
+      if (sibling === undefined || pageSize(sibling.page) + end > this.shape.pageBytesTarget) continue;
+      merged = this.absorbSibling(side, merged, sibling, replaced);
     }
-    return joined;
+    return merged;
   }
 
   /** The sizes of the outer pieces that a leaf's content will be cut into, where they are underfull. */
-  private smallEnds(depth: number, page: TreePage): [side: Side, sizeBytes: number][] {
+  private underfullEnds(depth: number, page: TreePage): [side: Side, sizeBytes: number][] {
     const target = this.shape.pageBytesTarget;
-    if (depth !== this.leafDepth || fits(page, 0, rowsOf(page), target)) return [];
-    const cuts = cutsOf(page, target, this.fillingAt(depth));
-    const first = sizeOfRows(page, 0, cuts[1]!);
-    const last = sizeOfRows(page, cuts.at(-1)!, rowsOf(page));
+    if (depth !== this.leafDepth || fitsInPage(page, 0, cellCount(page), target)) return [];
+    const splitPoints = computeSplitPoints(page, target, this.fillPolicyAt(depth));
+    const first = sizeOfCells(page, 0, splitPoints[1]!);
+    const last = sizeOfCells(page, splitPoints.at(-1)!, cellCount(page));
     const ends: [Side, number][] = [
       ['left', first],
       ['right', last],
     ];
-    return ends.filter(([, sizeBytes]) => isSlim('leaf', 1, sizeBytes, target));
+    return ends.filter(([, sizeBytes]) => isUnderfullSize('leaf', 1, sizeBytes, target));
   }
 
   /** The page beside the content, below the same parent; undefined if there is none, or it is joined already. */
-  private neighbour(side: Side, depth: number): Neighbour | undefined {
-    const { parent, row, number } = this.beside(side, depth);
-    const isTaken = side === 'left' ? this.firstRow <= row : this.lastRow >= row;
-    if (isTaken || number === undefined) return undefined;
-    return { number, page: this.pages.read(number), separator: separatorOfRow(parent, row) };
+  private readSibling(side: Side, depth: number): Sibling | undefined {
+    const { parent, index, number } = this.locateSibling(side, depth);
+    const isMerged = side === 'left' ? this.firstIndex <= index : this.lastIndex >= index;
+    if (isMerged || number === undefined) return undefined;
+    return { number, page: this.pages.read(number), separator: separatorOfChild(parent, index) };
   }
 
-  private beside(
+  private locateSibling(
     side: Side,
     depth: number,
-  ): { readonly parent: InnerPage; readonly row: number; readonly number: PageNumber | undefined } {
+  ): { readonly parent: InnerPage; readonly index: number; readonly number: PageNumber | undefined } {
     const step = side === 'left' ? this.left[depth - 1]! : this.right[depth - 1]!;
     const parent = step.page as InnerPage;
-    const row = side === 'left' ? step.row - 1 : step.row + 1;
-    return { parent, row, number: parent.children[row] };
+    const index = side === 'left' ? step.index - 1 : step.index + 1;
+    return { parent, index, number: parent.children[index] };
   }
 
-  private fitTogether(side: Side, draft: Draft, other: Neighbour): boolean {
-    const rows = rowsOf(draft.page) + rowsOf(other.page);
-    const bound = side === 'left' ? draft.separator : other.separator;
+  private fitTogether(side: Side, draft: PageDraft, sibling: Sibling): boolean {
+    const cells = cellCount(draft.page) + cellCount(sibling.page);
+    const bound = side === 'left' ? draft.separator : sibling.separator;
     const sizeBytes =
-      sizeOf(draft.page) + sizeOf(other.page) + (draft.page.kind === 'leaf' ? 0 : bound.length);
-    return rows <= soleRows(draft.page) || sizeBytes <= this.shape.pageBytesTarget;
+      pageSize(draft.page) + pageSize(sibling.page) + (draft.page.kind === 'leaf' ? 0 : bound.length);
+    return cells <= unsplittableCells(draft.page) || sizeBytes <= this.shape.pageBytesTarget;
   }
 
-  private takeIn(side: Side, draft: Draft, other: Neighbour, replaced: Replaced[]): Draft {
-    replaced.push(other);
-    if (side === 'left') this.firstRow--;
-    else this.lastRow++;
-    const [first, second] = side === 'left' ? [other, draft] : [draft, other];
+  private absorbSibling(side: Side, draft: PageDraft, sibling: Sibling, replaced: ReplacedPage[]): PageDraft {
+    replaced.push(sibling);
+    if (side === 'left') this.firstIndex--;
+    else this.lastIndex++;
+    const [first, second] = side === 'left' ? [sibling, draft] : [draft, sibling];
     // An empty content takes the neighbour's page as it is: that page may be large, and must not be rewritten.
     const page =
-      rowsOf(draft.page) === 0 ? other.page : joinRows(draft.page, [wholeOf(first), wholeOf(second)]);
+      cellCount(draft.page) === 0
+        ? sibling.page
+        : concatSlices(draft.page, [draftSlice(first), draftSlice(second)]);
     return { page, separator: first.separator };
   }
 
-  private mustJoin(depth: number, page: TreePage): boolean {
+  private mustMerge(depth: number, page: TreePage): boolean {
     const left = this.left[depth]!;
-    const shrank = left.number !== this.right[depth]!.number || sizeOf(page) < sizeOf(left.page);
-    return (shrank || this.visits) && this.isUnderfull(page);
+    const shrank = left.number !== this.right[depth]!.number || pageSize(page) < pageSize(left.page);
+    return (shrank || this.isRebalanceOnly) && this.isUnderfull(page);
   }
 
   private isUnderfull(page: TreePage): boolean {
-    return isSlim(page.kind, rowsOf(page), sizeOf(page), this.shape.pageBytesTarget);
+    return isUnderfullSize(page.kind, cellCount(page), pageSize(page), this.shape.pageBytesTarget);
   }
 
-  private fillingAt(depth: number): Filling {
+  private fillPolicyAt(depth: number): FillPolicy {
     if (isAtEnd(this.right, depth)) return 'first';
     return isAtStart(this.left, depth) ? 'last' : 'even';
   }
 
   /** Prefetches all neighbours that may be read: those of the leaf, and of each inner page that may become underfull. */
-  private nameNeighbours({ page }: Draft): void {
+  private prefetchSiblings({ page }: PageDraft): void {
     const depthOfLeaf = this.leafDepth;
     if (depthOfLeaf === 0) return;
-    const sides = this.mustJoin(depthOfLeaf, page)
+    const sides = this.mustMerge(depthOfLeaf, page)
       ? SIDES
-      : this.smallEnds(depthOfLeaf, page).map(([side]) => side);
-    const wanted = sides.map((side) => this.beside(side, depthOfLeaf).number);
-    let loses = sides.length > 0 || this.isParted(depthOfLeaf);
-    for (let depth = depthOfLeaf - 1; depth > 0 && loses; depth--) {
-      const maySlim = this.maySlim(depth);
-      if (maySlim)
+      : this.underfullEnds(depthOfLeaf, page).map(([side]) => side);
+    const wanted = sides.map((side) => this.locateSibling(side, depthOfLeaf).number);
+    let mayLoseChildren = sides.length > 0 || this.pathsDiverge(depthOfLeaf);
+    for (let depth = depthOfLeaf - 1; depth > 0 && mayLoseChildren; depth--) {
+      const mayUnderflow = this.mayUnderflow(depth);
+      if (mayUnderflow)
         pushAll(
           wanted,
-          SIDES.map((side) => this.beside(side, depth).number),
+          SIDES.map((side) => this.locateSibling(side, depth).number),
         );
-      loses = maySlim || this.isParted(depth);
+      mayLoseChildren = mayUnderflow || this.pathsDiverge(depth);
     }
-    const there = wanted.filter((number) => number !== undefined);
-    if (there.length > 0) prefetchAll(this.pages, there);
+    const existing = wanted.filter((number) => number !== undefined);
+    if (existing.length > 0) prefetchAll(this.pages, existing);
   }
 
   /** Whether the inner page may become underfull, assuming that the child on the path and both its neighbours are removed. */
-  private maySlim(depth: number): boolean {
+  private mayUnderflow(depth: number): boolean {
     const left = this.left[depth]!;
     const right = this.right[depth]!;
-    const rowsLeft = Math.max(0, left.row - 1);
-    const rowsRight = Math.max(0, rowsOf(right.page) - right.row - 2);
-    const end = rowsOf(right.page);
-    const sizeBytes = sizeOfRows(left.page, 0, rowsLeft) + sizeOfRows(right.page, end - rowsRight, end);
-    return isSlim('inner', rowsLeft + rowsRight, sizeBytes, this.shape.pageBytesTarget);
+    const cellsLeft = Math.max(0, left.index - 1);
+    const cellsRight = Math.max(0, cellCount(right.page) - right.index - 2);
+    const end = cellCount(right.page);
+    const sizeBytes = sizeOfCells(left.page, 0, cellsLeft) + sizeOfCells(right.page, end - cellsRight, end);
+    return isUnderfullSize('inner', cellsLeft + cellsRight, sizeBytes, this.shape.pageBytesTarget);
   }
 
   /** Whether the two paths go through different pages at this depth. */
-  private isParted(depth: number): boolean {
+  private pathsDiverge(depth: number): boolean {
     return this.left[depth]!.number !== this.right[depth]!.number;
   }
 
   /** Frees the pages that lie wholly between the two paths. */
   private freeBetween(): void {
-    if (!this.isParted(this.leafDepth)) return;
+    if (!this.pathsDiverge(this.leafDepth)) return;
     for (let depth = 0; depth < this.leafDepth; depth++) {
-      const left = this.left[depth]! as Step & { page: InnerPage };
-      const right = this.right[depth]! as Step & { page: InnerPage };
-      const tops = this.isParted(depth)
-        ? [...left.page.children.slice(left.row + 1), ...right.page.children.slice(0, right.row)]
-        : left.page.children.slice(left.row + 1, right.row);
-      freeAll(this.pages, tops, this.leafDepth - depth);
+      const left = this.left[depth]! as PathStep & { page: InnerPage };
+      const right = this.right[depth]! as PathStep & { page: InnerPage };
+      const subtreeRoots = this.pathsDiverge(depth)
+        ? [...left.page.children.slice(left.index + 1), ...right.page.children.slice(0, right.index)]
+        : left.page.children.slice(left.index + 1, right.index);
+      freeSubtrees(this.pages, subtreeRoots, this.leafDepth - depth);
     }
   }
 
-  private replacedAt(depth: number): Replaced[] {
+  private replacedAt(depth: number): ReplacedPage[] {
     const left = this.left[depth]!;
-    return this.isParted(depth) ? [left, this.right[depth]!] : [left];
+    return this.pathsDiverge(depth) ? [left, this.right[depth]!] : [left];
   }
 
   private separatorAt(depth: number): Buffer {
     const parent = this.left[depth - 1];
-    return parent === undefined ? NO_BYTES : separatorOfRow(parent.page, parent.row);
+    return parent === undefined ? NO_BYTES : separatorOfChild(parent.page, parent.index);
   }
 }

@@ -23,12 +23,12 @@
  */
 import { invariant } from '../../util/assert.js';
 import {
-  childOfKey,
+  cellCount,
+  findChildIndex,
+  findKeyIndex,
   type InnerPage,
   type LeafPage,
   type PageNumber,
-  rowOfKey,
-  rowsOf,
   type TreePage,
 } from './page.js';
 
@@ -72,62 +72,63 @@ export const PAGE_BYTES_TARGET = 1024;
 export const READ_AHEAD_PAGES_MAX = 16_384;
 
 /** One level of a path. In a leaf, `row` is where an entry is or would be; in an inner page, the child taken. */
-export interface Step {
+export interface PathStep {
   readonly number: PageNumber;
   readonly page: TreePage;
-  readonly row: number;
+  readonly index: number;
 }
 
 /** From the root to a leaf; empty in an empty tree. */
-export type Path = readonly Step[];
+export type Path = readonly PathStep[];
 
 /** Chooses the row of each page on the way down, root first. */
-export type Aim = (page: TreePage) => number;
+export type ChildSelector = (page: TreePage) => number;
 
 /** Aims at the entry of this rank; if the rank is the count, just past the last entry. */
-export function aimAtRank(rank: number): Aim {
-  let left = rank;
+export function selectByRank(rank: number): ChildSelector {
+  let remaining = rank;
   return (page) => {
-    if (page.kind === 'leaf') return left;
-    let row = 0;
-    while (row < page.counts.length - 1 && left >= page.counts[row]!) left -= page.counts[row++]!;
-    return row;
+    if (page.kind === 'leaf') return remaining;
+    let index = 0;
+    while (index < page.counts.length - 1 && remaining >= page.counts[index]!)
+      remaining -= page.counts[index++]!;
+    return index;
   };
 }
 
 /** Aims at the first entry at or above the key, or past the end of the leaf where the key belongs. */
-export function aimAtKey(key: Buffer): Aim {
-  return (page) => (page.kind === 'leaf' ? rowOfKey(page, key) : childOfKey(page, key));
+export function selectByKey(key: Buffer): ChildSelector {
+  return (page) => (page.kind === 'leaf' ? findKeyIndex(page, key) : findChildIndex(page, key));
 }
 
-export function pathTo(pages: Pages, root: TreeRoot, aim: Aim): Step[] {
-  const path: Step[] = [];
+export function pathTo(pages: Pages, root: TreeRoot, selector: ChildSelector): PathStep[] {
+  const path: PathStep[] = [];
   let number = root.page;
-  for (let left = root.height; left > 0; left--) {
+  for (let levelsLeft = root.height; levelsLeft > 0; levelsLeft--) {
     const page = pages.read(number);
-    invariant((page.kind === 'leaf') === (left === 1), 'a page of another level', { number });
-    const row = aim(page);
-    path.push({ number, page, row });
-    if (page.kind === 'inner') number = page.children[row]!;
+    invariant((page.kind === 'leaf') === (levelsLeft === 1), 'a page of another level', { number });
+    const index = selector(page);
+    path.push({ number, page, index });
+    if (page.kind === 'inner') number = page.children[index]!;
   }
   return path;
 }
 
 /** Descends several paths at once, so that a level costs one load, however many of its pages are needed. */
-export function descend(pages: Pages, root: TreeRoot, aims: readonly Aim[]): Step[][] {
-  const paths: Step[][] = aims.map(() => []);
-  const numbers = aims.map(() => root.page);
+export function descend(pages: Pages, root: TreeRoot, selectors: readonly ChildSelector[]): PathStep[][] {
+  const paths: PathStep[][] = selectors.map(() => []);
+  const numbers = selectors.map(() => root.page);
   for (let level = 0; level < root.height; level++) {
-    if (level > 0 && aims.length > 1) prefetchAll(pages, [...new Set(numbers)]);
-    for (let i = 0; i < aims.length; i++) {
+    if (level > 0 && selectors.length > 1) prefetchAll(pages, [...new Set(numbers)]);
+    for (let i = 0; i < selectors.length; i++) {
       const number = numbers[i]!;
       const page = pages.read(number);
       invariant((page.kind === 'leaf') === (level === root.height - 1), 'a page of another level', {
         number,
       });
-      const row = aims[i]!(page);
-      paths[i]!.push({ number, page, row });
-      if (page.kind === 'inner') numbers[i] = page.children[row]!;
+      const index = selectors[i]!(page);
+      paths[i]!.push({ number, page, index });
+      if (page.kind === 'inner') numbers[i] = page.children[index]!;
     }
   }
   return paths;
@@ -139,15 +140,15 @@ export function leafOf(path: Path): LeafPage {
 
 /** Whether the path takes the first row of every page down to this depth. */
 export function isAtStart(path: Path, depth: number): boolean {
-  for (let at = 0; at <= depth; at++) if (path[at]!.row > 0) return false;
+  for (let at = 0; at <= depth; at++) if (path[at]!.index > 0) return false;
   return true;
 }
 
 /** Whether the path takes the last child of every page down to this depth and, in a leaf, is past the last row. */
 export function isAtEnd(path: Path, depth: number): boolean {
   for (let at = 0; at <= depth; at++) {
-    const { page, row } = path[at]!;
-    if (row < rowsOf(page) - (page.kind === 'inner' ? 1 : 0)) return false;
+    const { page, index } = path[at]!;
+    if (index < cellCount(page) - (page.kind === 'inner' ? 1 : 0)) return false;
   }
   return true;
 }
@@ -155,7 +156,7 @@ export function isAtEnd(path: Path, depth: number): boolean {
 /** Entries before the one that the path leads to. */
 export function rankOf(path: Path): number {
   let rank = 0;
-  for (const { page, row } of path) rank += page.kind === 'leaf' ? row : countBefore(page, row);
+  for (const { page, index } of path) rank += page.kind === 'leaf' ? index : countBefore(page, index);
   return rank;
 }
 
@@ -170,13 +171,13 @@ export function readAhead(pages: Pages, root: TreeRoot, from: number, to: number
     let rank = start;
     let first = true;
     for (const number of level) {
-      const { children: below, counts } = pages.read(number) as InnerPage;
-      for (let row = 0; row < below.length; row++) {
-        const end = rank + counts[row]!;
+      const { children: pageChildren, counts } = pages.read(number) as InnerPage;
+      for (let index = 0; index < pageChildren.length; index++) {
+        const end = rank + counts[index]!;
         if (end > from && rank < to) {
           if (first) start = rank;
           first = false;
-          children.push(below[row]!);
+          children.push(pageChildren[index]!);
         }
         rank = end;
       }
@@ -191,24 +192,24 @@ export function* allPages(pages: Pages, root: TreeRoot): Iterable<readonly [Page
   let level = root.height === 0 ? [] : [root.page];
   while (level.length > 0) {
     prefetchAll(pages, level);
-    const below: PageNumber[] = [];
+    const nextLevel: PageNumber[] = [];
     for (const number of level) {
       const page = pages.read(number);
       yield [number, page];
-      if (page.kind === 'inner') for (const child of page.children) below.push(child);
+      if (page.kind === 'inner') for (const child of page.children) nextLevel.push(child);
     }
-    level = below;
+    level = nextLevel;
   }
 }
 
-/** Frees the subtrees whose roots are `tops`, each `height` levels high, without reading their leaves. */
-export function freeAll(pages: Pages, tops: readonly PageNumber[], height: number): void {
-  let level = tops;
-  for (let left = height; left > 1 && level.length > 0; left--) {
+/** Frees the subtrees whose roots are `subtreeRoots`, each `height` levels high, without reading their leaves. */
+export function freeSubtrees(pages: Pages, subtreeRoots: readonly PageNumber[], height: number): void {
+  let level = subtreeRoots;
+  for (let levelsLeft = height; levelsLeft > 1 && level.length > 0; levelsLeft--) {
     prefetchAll(pages, level);
-    const below = level.flatMap((number) => (pages.read(number) as InnerPage).children);
+    const nextLevel = level.flatMap((number) => (pages.read(number) as InnerPage).children);
     for (const number of level) pages.free(number);
-    level = below;
+    level = nextLevel;
   }
   for (const number of level) pages.free(number);
 }
@@ -222,8 +223,8 @@ export function prefetchAll(pages: Pages, numbers: readonly PageNumber[]): void 
   }
 }
 
-function countBefore(page: InnerPage, row: number): number {
+function countBefore(page: InnerPage, index: number): number {
   let count = 0;
-  for (let i = 0; i < row; i++) count += page.counts[i]!;
+  for (let i = 0; i < index; i++) count += page.counts[i]!;
   return count;
 }

@@ -10,48 +10,48 @@ import { ByteReader, ByteWriter } from '../../util/bytes.js';
 import { pushAll } from '../../util/lists.js';
 import type { InternalChanges, InternalRecords } from '../model/internal-records.js';
 import { decodeList } from '../model/list-codec.js';
-import { type Lock, type LockMode, LockTable } from '../model/lock-table.js';
+import { type KeyLockSet, type LockMode, LockTable } from '../model/lock-table.js';
 
 const PREFIX = 'lock:';
 
-export const lockName = (unit: string): string => PREFIX + unit;
+export const lockRecordName = (txnId: string): string => PREFIX + txnId;
 
 /** varint count | names, the shared ones last | varint count of shared names, omitted if 0. */
-export function encodeLock(lock: Lock): Buffer {
-  const names = [...namesOf(lock, 'exclusive'), ...namesOf(lock, 'shared')];
+export function encodeLock(lock: KeyLockSet): Buffer {
+  const names = [...namesWithMode(lock, 'exclusive'), ...namesWithMode(lock, 'shared')];
   const out = new ByteWriter().varint(names.length);
   for (const name of names) out.latin1(name);
-  const shared = namesOf(lock, 'shared').length;
+  const shared = namesWithMode(lock, 'shared').length;
   return (shared === 0 ? out : out.varint(shared)).finish();
 }
 
-export function decodeLock(bytes: Buffer): Lock {
+export function decodeLock(bytes: Buffer): KeyLockSet {
   const input = new ByteReader(bytes);
-  const names = decodeList(input, (one) => one.latin1());
+  const names = decodeList(input, (reader) => reader.latin1());
   const exclusive = names.length - (input.remaining === 0 ? 0 : input.varint());
   return new Map(names.map((name, at) => [name, at < exclusive ? 'exclusive' : 'shared']));
 }
 
-function hasExclusive(lock: Lock | undefined): boolean {
+function hasExclusive(lock: KeyLockSet | undefined): boolean {
   for (const mode of lock?.values() ?? []) if (mode === 'exclusive') return true;
   return false;
 }
 
-function namesOf(lock: Lock, wanted: LockMode): readonly string[] {
-  return [...lock].flatMap(([name, mode]) => (mode === wanted ? [name] : []));
+function namesWithMode(lock: KeyLockSet, wantedMode: LockMode): readonly string[] {
+  return [...lock].flatMap(([name, mode]) => (mode === wantedMode ? [name] : []));
 }
 
 /** The union of two locks of one unit. A key that is exclusive in either is exclusive. */
-export function joined(held: Lock | undefined, more: Lock): Lock {
-  if (held === undefined) return more;
+export function mergeLocks(held: KeyLockSet | undefined, added: KeyLockSet): KeyLockSet {
+  if (held === undefined) return added;
   const all = new Map(held);
-  addLock(all, more);
+  mergeLocksInto(all, added);
   return all;
 }
 
 /** `joined`, in place. */
-export function addLock(held: Map<string, LockMode>, more: Lock): void {
-  for (const [name, mode] of more) if (held.get(name) !== 'exclusive') held.set(name, mode);
+export function mergeLocksInto(held: Map<string, LockMode>, added: KeyLockSet): void {
+  for (const [name, mode] of added) if (held.get(name) !== 'exclusive') held.set(name, mode);
 }
 
 export class KeyLocks {
@@ -60,130 +60,130 @@ export class KeyLocks {
   /** The locks as they will be once this leader's whole log is applied, by unit. On a follower the same as `applied`. */
   private readonly inLog = new LockTable<string>();
   /** Locks that this leader has taken in and not logged yet. By step, since a unit may ask twice. */
-  private readonly taken = new LockTable<object>();
+  private readonly pending = new LockTable<object>();
   /** Units whose release this leader has taken in and not answered yet. Their keys are free for writes as soon as it is logged. */
-  readonly ending = new Set<string>();
+  readonly releasing = new Set<string>();
   /** True once this leader has logged a lock or a release: from then on applying no longer updates `inLog`. */
-  private isNewer = false;
+  private isLogAhead = false;
   /** The ordinal of each unit's applied lock, the oldest first. Each replica numbers locks as it applies them. */
   private readonly ordinals = new Map<string, number>();
   /** Ordinal of the newest applied lock. */
-  newest = 0;
+  newestOrdinal = 0;
   /** Changes whenever a key may have become free. */
-  freed = 0;
+  releaseCount = 0;
   /** True while no key is locked, in any of the three tables. A field, as every request asks for it. */
   isEmpty = true;
 
   /** Like `isEmpty`, but also counts locks without keys, which a unit takes in its home slot if it changes only other slots' keys. */
-  get areNone(): boolean {
+  get hasNoLockHolders(): boolean {
     return this.isEmpty && this.ordinals.size === 0;
   }
 
   /** Units that have an applied lock here. */
-  get unitsHere(): Iterable<string> {
+  get lockHolders(): Iterable<string> {
     return this.ordinals.keys();
   }
 
-  hasUnit(unit: string): boolean {
-    return this.ordinals.has(unit);
+  hasLockHolder(txnId: string): boolean {
+    return this.ordinals.has(txnId);
   }
 
   /** Whether an applied lock holds the key. The answer is the same on every replica. */
   isHeld(name: string): boolean {
-    return this.applied.isInTheWay(name, 'exclusive');
+    return this.applied.hasConflict(name, 'exclusive');
   }
 
   /**
    * Whether an applied exclusive lock holds the key: its value here may be stale, as the unit may have committed in its home. Locks newer
    * than the ordinal `since`, and those of `unit`, are ignored.
    */
-  isHidden(name: string, since = this.newest, unit?: string): boolean {
-    const isExempt = (holder: string): boolean => holder === unit || this.ordinals.get(holder)! > since;
-    return this.applied.isInTheWay(name, 'shared', isExempt);
+  blocksRead(name: string, since = this.newestOrdinal, txnId?: string): boolean {
+    const isExempt = (holder: string): boolean => holder === txnId || this.ordinals.get(holder)! > since;
+    return this.applied.hasConflict(name, 'shared', isExempt);
   }
 
   /** Whether a unit other than `unit` has an applied exclusive lock here, and so may have committed changes that are not visible yet. */
-  hidesAny(unit: string): boolean {
+  hasOtherExclusiveLocks(txnId: string): boolean {
     for (const holder of this.ordinals.keys())
-      if (holder !== unit && hasExclusive(this.applied.of(holder))) return true;
+      if (holder !== txnId && hasExclusive(this.applied.get(holder))) return true;
     return false;
   }
 
-  /** Whether a logged or taken lock conflicts with `mode`. Ignores logged locks of `unit` and, with `isEndingFree`, of units in `ending`. */
-  isTaken(name: string, mode: LockMode, unit?: string, isEndingFree = false): boolean {
+  /** Whether a logged or taken lock conflicts with `mode`. Ignores logged locks of `unit` and, with `ignoreReleasing`, of units in `ending`. */
+  hasLoggedOrPendingConflict(name: string, mode: LockMode, txnId?: string, ignoreReleasing = false): boolean {
     const isExempt = (holder: string): boolean =>
-      holder === unit || (isEndingFree && this.ending.has(holder));
-    return this.inLog.isInTheWay(name, mode, isExempt) || this.taken.isInTheWay(name, mode);
+      holder === txnId || (ignoreReleasing && this.releasing.has(holder));
+    return this.inLog.hasConflict(name, mode, isExempt) || this.pending.hasConflict(name, mode);
   }
 
   /** Whether a lock with this ordinal or an older one is still held. */
-  isOlderHeld(ordinal: number): boolean {
+  hasLockUpTo(ordinal: number): boolean {
     for (const oldest of this.ordinals.values()) return oldest <= ordinal;
     return false;
   }
 
   /** Applies an entry's changes to the lock records. Returns the keys that were released. */
-  follow(changes: InternalChanges): readonly string[] {
-    const freed: string[] = [];
+  applyChanges(changes: InternalChanges): readonly string[] {
+    const releasedKeys: string[] = [];
     for (const [name, value] of changes) {
       if (!name.startsWith(PREFIX)) continue;
-      const unit = name.slice(PREFIX.length);
-      if (value === undefined) pushAll(freed, this.applied.of(unit)?.keys() ?? []);
-      this.apply(unit, value && decodeLock(value));
+      const txnId = name.slice(PREFIX.length);
+      if (value === undefined) pushAll(releasedKeys, this.applied.get(txnId)?.keys() ?? []);
+      this.apply(txnId, value && decodeLock(value));
     }
-    return freed;
+    return releasedKeys;
   }
 
   /** Loads the locks anew after the state was replaced. */
-  restart(internal: InternalRecords): void {
-    for (const unit of [...this.ordinals.keys()]) this.apply(unit, undefined);
-    for (const name of internal.namesFrom(PREFIX))
+  reload(internal: InternalRecords): void {
+    for (const txnId of [...this.ordinals.keys()]) this.apply(txnId, undefined);
+    for (const name of internal.namesWithPrefix(PREFIX))
       this.apply(name.slice(PREFIX.length), decodeLock(internal.get(name)!));
-    this.goByState();
+    this.resetToApplied();
   }
 
   /** Called when leadership begins or ends: forgets all locks that are not applied. */
-  goByState(): void {
-    this.isNewer = false;
-    this.taken.clear();
-    this.ending.clear();
+  resetToApplied(): void {
+    this.isLogAhead = false;
+    this.pending.clear();
+    this.releasing.clear();
     this.inLog.clear();
-    for (const unit of this.ordinals.keys()) this.inLog.set(unit, this.applied.of(unit));
-    this.freed++;
-    this.tablesChanged();
+    for (const txnId of this.ordinals.keys()) this.inLog.set(txnId, this.applied.get(txnId));
+    this.releaseCount++;
+    this.updateIsEmpty();
   }
 
-  take(step: object, lock: Lock): void {
-    this.taken.set(step, lock);
-    this.tablesChanged();
+  addPending(command: object, lock: KeyLockSet): void {
+    this.pending.set(command, lock);
+    this.updateIsEmpty();
   }
 
   /** Called when a lock that was taken in is logged, or never will be. */
-  takenIsOver(step: object): void {
-    if (this.taken.of(step) === undefined) return;
-    this.taken.set(step, undefined);
-    this.freed++;
-    this.tablesChanged();
+  removePending(command: object): void {
+    if (this.pending.get(command) === undefined) return;
+    this.pending.set(command, undefined);
+    this.releaseCount++;
+    this.updateIsEmpty();
   }
 
   /** Called when this leader has appended a unit's lock to its log, or (undefined) the release of all its locks. */
-  logged(unit: string, lock: Lock | undefined): void {
-    this.isNewer = true;
-    this.inLog.set(unit, lock && joined(this.inLog.of(unit), lock));
-    if (lock === undefined) this.freed++;
-    this.tablesChanged();
+  onLogged(txnId: string, lock: KeyLockSet | undefined): void {
+    this.isLogAhead = true;
+    this.inLog.set(txnId, lock && mergeLocks(this.inLog.get(txnId), lock));
+    if (lock === undefined) this.releaseCount++;
+    this.updateIsEmpty();
   }
 
-  private apply(unit: string, lock: Lock | undefined): void {
-    this.applied.set(unit, lock);
-    if (!this.isNewer) this.inLog.set(unit, lock);
-    this.ordinals.delete(unit);
-    if (lock === undefined) this.freed++;
-    else this.ordinals.set(unit, ++this.newest);
-    this.tablesChanged();
+  private apply(txnId: string, lock: KeyLockSet | undefined): void {
+    this.applied.set(txnId, lock);
+    if (!this.isLogAhead) this.inLog.set(txnId, lock);
+    this.ordinals.delete(txnId);
+    if (lock === undefined) this.releaseCount++;
+    else this.ordinals.set(txnId, ++this.newestOrdinal);
+    this.updateIsEmpty();
   }
 
-  private tablesChanged(): void {
-    this.isEmpty = this.applied.isEmpty && this.inLog.isEmpty && this.taken.isEmpty;
+  private updateIsEmpty(): void {
+    this.isEmpty = this.applied.isEmpty && this.inLog.isEmpty && this.pending.isEmpty;
   }
 }

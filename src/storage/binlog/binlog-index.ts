@@ -5,7 +5,7 @@
 import { invariant } from '../../util/assert.js';
 import type { BinlogRecord, ReplicaId } from './binlog.js';
 import type { TermRun } from './entry-codec.js';
-import type { SmallRecord, StoredRecord } from './record.js';
+import type { MetadataRecord, StoredRecord } from './record.js';
 
 export interface SegmentInfo {
   readonly segment: number;
@@ -22,11 +22,11 @@ export class BinlogIndex {
   /** Where the log began when it was opened, whether that is there or missing. */
   oldestSegment = 1;
   /** Segments that have a catalogue. */
-  readonly catalogued = new Set<number>();
+  readonly indexedSegments = new Set<number>();
   /** Segments that were opened by their catalogue, and whose frames were not read since. */
-  readonly unread: number[] = [];
+  readonly unverifiedSegments: number[] = [];
   /** Frames were missing when the log was opened. */
-  isDamaged = false;
+  isCorrupt = false;
 
   get sizeBytes(): number {
     let sum = 0;
@@ -35,11 +35,11 @@ export class BinlogIndex {
   }
 
   /** Replicas in the order of their ids, so that every run does the same in the same order. */
-  sorted(): ReplicaLog[] {
+  sortedReplicas(): ReplicaLog[] {
     return [...this.replicas.values()].sort((a, b) => a.replicaId - b.replicaId);
   }
 
-  log(replicaId: ReplicaId): ReplicaLog {
+  getOrCreateLog(replicaId: ReplicaId): ReplicaLog {
     let log = this.replicas.get(replicaId);
     if (log === undefined) {
       log = new ReplicaLog(replicaId);
@@ -49,25 +49,30 @@ export class BinlogIndex {
     return log;
   }
 
-  applyEntries(replicaId: ReplicaId, runs: readonly TermRun[], place: Place, copied: boolean): void {
-    const log = this.log(replicaId);
-    if (log.tombstone !== undefined) return;
-    if (copied) log.copy(runs, place, (region) => region.segment < place.segment);
-    else log.append(runs, place);
+  applyEntries(
+    replicaId: ReplicaId,
+    runs: readonly TermRun[],
+    location: FrameLocation,
+    copied: boolean,
+  ): void {
+    const getOrCreateLog = this.getOrCreateLog(replicaId);
+    if (getOrCreateLog.tombstone !== undefined) return;
+    if (copied) getOrCreateLog.applyCopied(runs, location, (region) => region.segment < location.segment);
+    else getOrCreateLog.append(runs, location);
   }
 
-  applySmall(record: SmallRecord, place: Place): void {
-    const log = this.log(record.replicaId);
-    const { segment } = place;
-    if (record.kind === 'birth') log.descriptor = { value: record.descriptor, segment };
-    else if (record.kind === 'tombstone') log.setTombstone({ value: record.tombstone, segment });
-    else if (log.tombstone === undefined) applyToLiving(log, record, segment);
+  applyMetadata(record: MetadataRecord, location: FrameLocation): void {
+    const getOrCreateLog = this.getOrCreateLog(record.replicaId);
+    const { segment } = location;
+    if (record.kind === 'birth') getOrCreateLog.descriptor = { value: record.descriptor, segment };
+    else if (record.kind === 'tombstone') getOrCreateLog.setTombstone({ value: record.tombstone, segment });
+    else if (getOrCreateLog.tombstone === undefined) applyToLiveReplica(getOrCreateLog, record, segment);
   }
 }
 
-function applyToLiving(
+function applyToLiveReplica(
   log: ReplicaLog,
-  record: Exclude<SmallRecord, { kind: 'birth' | 'tombstone' }>,
+  record: Exclude<MetadataRecord, { kind: 'birth' | 'tombstone' }>,
   segment: number,
 ): void {
   switch (record.kind) {
@@ -80,10 +85,10 @@ function applyToLiving(
       log.led = { value: record.terms, segment };
       return;
     case 'snapshot': {
-      const { index, term, mark } = record;
+      const { index, term, metadata } = record;
       if (record.keepsSuffix) log.startAfter(index, term);
       else log.restartAfter(index, term);
-      log.snapshot = { value: { index, term, mark }, segment };
+      log.snapshot = { value: { index, term, metadata }, segment };
       if (index === log.compactedIndex) log.logStart = undefined;
       return;
     }
@@ -99,7 +104,7 @@ function applyToLiving(
  * The newest records of each kind that lie in a segment, to be written again. `start` tells where the log starts. The order matters to a
  * replay: the mark may set that too, and the other may be later than it.
  */
-export function smallRecordsOf(
+export function metadataRecordsIn(
   log: ReplicaLog,
   segment: number,
   start: StoredRecord | undefined,
@@ -123,7 +128,7 @@ export function smallRecordsOf(
 }
 
 /** What the log adds to what a caller hands over: whether a snapshot's mark leaves the entries behind it. */
-export function toStore(index: BinlogIndex, record: BinlogRecord | StoredRecord): StoredRecord {
+export function toStoredRecord(index: BinlogIndex, record: BinlogRecord | StoredRecord): StoredRecord {
   if (record.kind !== 'snapshot' || 'keepsSuffix' in record) return record;
   const keepsSuffix = index.replicas.get(record.replicaId)?.termOf(record.index) === record.term;
   return { ...record, keepsSuffix };
@@ -153,9 +158,9 @@ function checkEntries(log: ReplicaLog, first: number): void {
 
 function checkHardState(log: ReplicaLog, next: HardStateValue): void {
   const { term, votedFor } = log.hardState?.value ?? { term: 0, votedFor: 0 };
-  const kept = next.term === term && (votedFor === 0 || next.votedFor === votedFor);
+  const keepsVote = next.term === term && (votedFor === 0 || next.votedFor === votedFor);
   const fields = { replicaId: log.replicaId, term, votedFor, newTerm: next.term, newVotedFor: next.votedFor };
-  invariant(next.term > term || kept, 'a vote or a term is never taken back', fields);
+  invariant(next.term > term || keepsVote, 'a vote or a term is never taken back', fields);
 }
 
 function checkSnapshot(log: ReplicaLog, index: number): void {
@@ -173,10 +178,10 @@ function checkSnapshot(log: ReplicaLog, index: number): void {
 // damage there is no hole. While segments are replayed there may be one, until a frame copied forward fills it.
 
 const REGION_SPAN_BYTES = 512 * 1024;
-const REGION_OWN_BYTES = 128 * 1024;
+const REGION_REPLICA_BYTES = 128 * 1024;
 
 /** Where a frame lies. */
-export interface Place {
+export interface FrameLocation {
   readonly segment: number;
   readonly offset: number;
   readonly endOffset: number;
@@ -191,13 +196,13 @@ export interface Region {
   last: number;
   readonly term: number;
   /** Bytes of this replica's frames in the stretch. */
-  ownBytes: number;
+  replicaBytes: number;
   /** Nothing may be joined to it: it was cut, or copied here. */
   readonly sealed: boolean;
 }
 
 /** A small record and the segment of its newest frame. */
-export interface Kept<Value> {
+export interface Located<Value> {
   readonly value: Value;
   readonly segment: number;
 }
@@ -211,7 +216,7 @@ export interface HardStateValue {
 export interface SnapshotValue {
   readonly index: number;
   readonly term: number;
-  readonly mark: Buffer;
+  readonly metadata: Buffer;
 }
 
 /** How a log was at the end of a segment, and where that segment holds its entries. */
@@ -223,15 +228,15 @@ export interface LogExtent {
 }
 
 export class ReplicaLog {
-  descriptor: Kept<Buffer> | undefined;
-  hardState: Kept<HardStateValue> | undefined;
-  snapshot: Kept<SnapshotValue> | undefined;
-  tombstone: Kept<Buffer> | undefined;
-  led: Kept<readonly number[]> | undefined;
+  descriptor: Located<Buffer> | undefined;
+  hardState: Located<HardStateValue> | undefined;
+  snapshot: Located<SnapshotValue> | undefined;
+  tombstone: Located<Buffer> | undefined;
+  led: Located<readonly number[]> | undefined;
   /** Set where compactedIndex is told by a record of its own. */
-  logStart: Kept<undefined> | undefined;
+  logStart: Located<undefined> | undefined;
   /** Why this replica can't be trusted; such a replica pins every segment until its tombstone. */
-  damaged: string | undefined;
+  corruptionReason: string | undefined;
 
   /** The entry before the first one kept. */
   compactedIndex = 0;
@@ -239,28 +244,28 @@ export class ReplicaLog {
   /** Entries up to this one are nobody's concern any more. Not on disk: after a restart all is needed again. */
   releasedIndex = 0;
   /** Rises whenever a region that a reader may be using stops being true. */
-  cuts = 0;
-  private readonly sorted: Region[] = [];
+  regionVersion = 0;
+  private readonly sortedRegions: Region[] = [];
   /** How many regions lie in each segment. */
-  private readonly perSegment = new Map<number, number>();
+  private readonly regionCountBySegment = new Map<number, number>();
 
   constructor(readonly replicaId: ReplicaId) {}
 
   get regions(): readonly Region[] {
-    return this.sorted;
+    return this.sortedRegions;
   }
 
   /** Those with entries that somebody may still need, in order. */
   get unreleasedRegions(): readonly Region[] {
-    return this.sorted.slice(this.position(this.releasedIndex + 1));
+    return this.sortedRegions.slice(this.findRegionIndex(this.releasedIndex + 1));
   }
 
   /** Those in a segment, in order. The oldest one's are among the first, the newest one's among the last: there may be thousands. */
   regionsIn(segment: number, age: 'oldest' | 'newest' = 'oldest'): readonly Region[] {
     const found: Region[] = [];
-    const count = this.perSegment.get(segment) ?? 0;
+    const count = this.regionCountBySegment.get(segment) ?? 0;
     for (let at = 0; found.length < count; at++) {
-      const region = this.sorted.at(age === 'oldest' ? at : -1 - at);
+      const region = this.sortedRegions.at(age === 'oldest' ? at : -1 - at);
       invariant(region !== undefined, 'fewer regions in a segment than were counted', { segment, count });
       if (region.segment === segment) found.push(region);
     }
@@ -268,12 +273,12 @@ export class ReplicaLog {
   }
 
   get lastIndex(): number {
-    return this.sorted[this.sorted.length - 1]?.last ?? this.compactedIndex;
+    return this.sortedRegions[this.sortedRegions.length - 1]?.last ?? this.compactedIndex;
   }
 
   /** undefined where the entry isn't kept. */
   regionOf(index: number): Region | undefined {
-    const region = this.sorted[this.position(index)];
+    const region = this.sortedRegions[this.findRegionIndex(index)];
     return region !== undefined && region.first <= index ? region : undefined;
   }
 
@@ -282,14 +287,14 @@ export class ReplicaLog {
   }
 
   /** An appended frame: what it starts at or before goes. */
-  append(runs: readonly TermRun[], place: Place): void {
-    this.cutFrom(runs[0]!.first);
-    for (const run of runs) this.extend(run, place);
+  append(runs: readonly TermRun[], location: FrameLocation): void {
+    this.truncateFrom(runs[0]!.first);
+    for (const run of runs) this.extend(run, location);
   }
 
   /** A frame copied forward: takes over where the old copy was in `from`, or fills a hole; elsewhere it says nothing. */
-  copy(runs: readonly TermRun[], place: Place, isOld: (region: Region) => boolean): void {
-    for (const run of runs) this.insert(run, place, isOld);
+  applyCopied(runs: readonly TermRun[], location: FrameLocation, isOld: (region: Region) => boolean): void {
+    for (const run of runs) this.insert(run, location, isOld);
   }
 
   /** Entries up to `index` are no longer part of the log. */
@@ -298,31 +303,31 @@ export class ReplicaLog {
     this.compactedIndex = index;
     this.compactedTerm = term;
     this.releasedIndex = Math.max(this.releasedIndex, index);
-    this.put(0, this.position(index + 1));
-    const first = this.sorted[0];
-    if (first !== undefined && first.first <= index) this.sorted[0] = { ...first, first: index + 1 };
-    this.cuts += 1;
+    this.spliceRegions(0, this.findRegionIndex(index + 1));
+    const first = this.sortedRegions[0];
+    if (first !== undefined && first.first <= index) this.sortedRegions[0] = { ...first, first: index + 1 };
+    this.regionVersion += 1;
   }
 
   /** The log is empty and starts after `index`. */
   restartAfter(index: number, term: number): void {
-    this.put(0, this.sorted.length);
+    this.spliceRegions(0, this.sortedRegions.length);
     this.compactedIndex = index;
     this.compactedTerm = term;
     this.releasedIndex = index;
-    this.cuts += 1;
+    this.regionVersion += 1;
   }
 
   /** What replaying a segment would come to. All that the segment holds counts more than what lies in older ones. */
   restore({ compactedIndex, compactedTerm, lastIndex, regions }: LogExtent): void {
     this.startAfter(compactedIndex, compactedTerm);
-    this.cutFrom(lastIndex + 1);
-    for (const region of regions) this.lay(region);
+    this.truncateFrom(lastIndex + 1);
+    for (const region of regions) this.overlay(region);
   }
 
-  setTombstone(tombstone: Kept<Buffer>): void {
+  setTombstone(tombstone: Located<Buffer>): void {
     this.tombstone = tombstone;
-    this.damaged = undefined;
+    this.corruptionReason = undefined;
     this.hardState = undefined;
     this.snapshot = undefined;
     this.led = undefined;
@@ -333,125 +338,128 @@ export class ReplicaLog {
   /** Terms of all kept entries as runs. */
   terms(): { from: number; term: number }[] {
     const runs: { from: number; term: number }[] = [];
-    for (const { first, term } of this.sorted) {
+    for (const { first, term } of this.sortedRegions) {
       if (runs[runs.length - 1]?.term !== term) runs.push({ from: first, term });
     }
     return runs;
   }
 
   /** The first entry that should be there and isn't. */
-  firstHole(): number | undefined {
+  firstMissingIndex(): number | undefined {
     let expected = this.compactedIndex + 1;
-    for (const region of this.sorted) {
+    for (const region of this.sortedRegions) {
       if (region.first !== expected) return expected;
       expected = region.last + 1;
     }
     return undefined;
   }
 
-  private cutFrom(first: number): void {
+  private truncateFrom(first: number): void {
     if (first > this.lastIndex) return;
-    let kept = this.sorted.length;
-    while (kept > 0 && this.sorted[kept - 1]!.first >= first) kept--;
-    this.put(kept, this.sorted.length - kept);
-    const tail = this.sorted[this.sorted.length - 1];
+    let retainedCount = this.sortedRegions.length;
+    while (retainedCount > 0 && this.sortedRegions[retainedCount - 1]!.first >= first) retainedCount--;
+    this.spliceRegions(retainedCount, this.sortedRegions.length - retainedCount);
+    const tail = this.sortedRegions[this.sortedRegions.length - 1];
     if (tail !== undefined && tail.last >= first) {
-      this.sorted[this.sorted.length - 1] = { ...tail, last: first - 1, sealed: true };
+      this.sortedRegions[this.sortedRegions.length - 1] = { ...tail, last: first - 1, sealed: true };
     }
-    this.cuts += 1;
+    this.regionVersion += 1;
   }
 
   /** Puts it over whatever is there. */
-  private lay(region: Region): void {
-    const from = this.position(region.first);
+  private overlay(region: Region): void {
+    const from = this.findRegionIndex(region.first);
     let to = from;
-    while (to < this.sorted.length && this.sorted[to]!.first <= region.last) to++;
-    const covered = this.sorted.slice(from, to);
+    while (to < this.sortedRegions.length && this.sortedRegions[to]!.first <= region.last) to++;
+    const covered = this.sortedRegions.slice(from, to);
     const [before, after] = [covered[0], covered[covered.length - 1]];
-    const parts: Region[] = [];
+    const replacements: Region[] = [];
     if (before !== undefined && before.first < region.first)
-      parts.push({ ...before, last: region.first - 1, sealed: true });
-    parts.push(region);
-    if (after !== undefined && after.last > region.last) parts.push({ ...after, first: region.last + 1 });
-    this.put(from, covered.length, parts);
+      replacements.push({ ...before, last: region.first - 1, sealed: true });
+    replacements.push(region);
+    if (after !== undefined && after.last > region.last)
+      replacements.push({ ...after, first: region.last + 1 });
+    this.spliceRegions(from, covered.length, replacements);
   }
 
-  private extend(run: TermRun, place: Place): void {
-    const tail = this.sorted[this.sorted.length - 1];
+  private extend(run: TermRun, location: FrameLocation): void {
+    const tail = this.sortedRegions[this.sortedRegions.length - 1];
     invariant(tail === undefined || tail.last < run.first, 'entries out of order', { ...run });
-    if (tail !== undefined && joins(tail, run, place)) {
+    if (tail !== undefined && canExtend(tail, run, location)) {
       tail.last = run.last;
-      tail.ownBytes += place.endOffset - place.offset;
-      tail.endOffset = place.endOffset;
+      tail.replicaBytes += location.endOffset - location.offset;
+      tail.endOffset = location.endOffset;
       return;
     }
-    this.put(this.sorted.length, 0, [regionFor(run, place, false)]);
+    this.spliceRegions(this.sortedRegions.length, 0, [createRegion(run, location, false)]);
   }
 
-  private insert(run: TermRun, place: Place, isOld: (region: Region) => boolean): void {
+  private insert(run: TermRun, location: FrameLocation, isOld: (region: Region) => boolean): void {
     let index = Math.max(run.first, this.compactedIndex + 1);
     while (index <= run.last) {
-      const at = this.position(index);
-      const next = this.sorted[at];
+      const at = this.findRegionIndex(index);
+      const next = this.sortedRegions[at];
       if (next !== undefined && next.first <= index) {
         const last = Math.min(next.last, run.last);
-        if (isOld(next)) this.replace(at, regionFor({ first: index, last, term: run.term }, place, true));
+        if (isOld(next))
+          this.replace(at, createRegion({ first: index, last, term: run.term }, location, true));
         index = last + 1;
         continue;
       }
       const last = Math.min(run.last, (next?.first ?? Number.POSITIVE_INFINITY) - 1);
-      this.put(at, 0, [regionFor({ first: index, last, term: run.term }, place, true)]);
+      this.spliceRegions(at, 0, [createRegion({ first: index, last, term: run.term }, location, true)]);
       index = last + 1;
     }
   }
 
   /** Puts `region` over a part of the one at `at`, whose rest stays where it is. */
   private replace(at: number, region: Region): void {
-    const old = this.sorted[at]!;
-    const parts: Region[] = [];
-    if (old.first < region.first) parts.push({ ...old, last: region.first - 1, sealed: true });
-    parts.push(region);
-    if (region.last < old.last) parts.push({ ...old, first: region.last + 1 });
-    this.put(at, 1, parts);
-    this.cuts += 1;
+    const old = this.sortedRegions[at]!;
+    const replacements: Region[] = [];
+    if (old.first < region.first) replacements.push({ ...old, last: region.first - 1, sealed: true });
+    replacements.push(region);
+    if (region.last < old.last) replacements.push({ ...old, first: region.last + 1 });
+    this.spliceRegions(at, 1, replacements);
+    this.regionVersion += 1;
   }
 
   /** The only way in and out of the list: `added` in the place of `removed` regions. */
-  private put(at: number, removed: number, added: readonly Region[] = []): void {
-    for (const { segment } of this.sorted.splice(at, removed, ...added)) {
-      const left = this.perSegment.get(segment)! - 1;
-      if (left > 0) this.perSegment.set(segment, left);
-      else this.perSegment.delete(segment);
+  private spliceRegions(at: number, removed: number, added: readonly Region[] = []): void {
+    for (const { segment } of this.sortedRegions.splice(at, removed, ...added)) {
+      const remaining = this.regionCountBySegment.get(segment)! - 1;
+      if (remaining > 0) this.regionCountBySegment.set(segment, remaining);
+      else this.regionCountBySegment.delete(segment);
     }
-    for (const { segment } of added) this.perSegment.set(segment, (this.perSegment.get(segment) ?? 0) + 1);
+    for (const { segment } of added)
+      this.regionCountBySegment.set(segment, (this.regionCountBySegment.get(segment) ?? 0) + 1);
   }
 
   /** The first region that ends at or after `index`. */
-  private position(index: number): number {
+  private findRegionIndex(index: number): number {
     let low = 0;
-    let high = this.sorted.length;
+    let high = this.sortedRegions.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if (this.sorted[middle]!.last < index) low = middle + 1;
+      if (this.sortedRegions[middle]!.last < index) low = middle + 1;
       else high = middle;
     }
     return low;
   }
 }
 
-function joins(tail: Region, run: TermRun, place: Place): boolean {
+function canExtend(tail: Region, run: TermRun, location: FrameLocation): boolean {
   return (
     !tail.sealed &&
     tail.term === run.term &&
     tail.last + 1 === run.first &&
-    tail.segment === place.segment &&
-    place.endOffset - tail.offset <= REGION_SPAN_BYTES &&
-    tail.ownBytes < REGION_OWN_BYTES
+    tail.segment === location.segment &&
+    location.endOffset - tail.offset <= REGION_SPAN_BYTES &&
+    tail.replicaBytes < REGION_REPLICA_BYTES
   );
 }
 
-function regionFor(run: TermRun, place: Place, sealed: boolean): Region {
-  const { segment, offset, endOffset } = place;
+function createRegion(run: TermRun, location: FrameLocation, sealed: boolean): Region {
+  const { segment, offset, endOffset } = location;
   const { first, last, term } = run;
-  return { first, last, term, segment, offset, endOffset, ownBytes: endOffset - offset, sealed };
+  return { first, last, term, segment, offset, endOffset, replicaBytes: endOffset - offset, sealed };
 }

@@ -4,7 +4,7 @@
  * `openBinlog` (recovery.ts) replays the segments and hands out the Binlog with what it found of each replica.
  */
 
-import type { Space } from '../disk-space.js';
+import type { DiskState } from '../disk-space.js';
 
 /** Id of a replica on this node. It is never used again. */
 export type ReplicaId = number;
@@ -36,7 +36,7 @@ export type BinlogRecord =
       readonly replicaId: ReplicaId;
       readonly index: number;
       readonly term: number;
-      readonly mark: Buffer;
+      readonly metadata: Buffer;
     }
   /** The replica led in these terms, and entries of theirs may still turn out cut: those are its own (see slot/async/lost-writes.ts). */
   | { readonly kind: 'led'; readonly replicaId: ReplicaId; readonly terms: readonly number[] }
@@ -47,7 +47,7 @@ export interface RecoveredReplica {
   readonly replicaId: ReplicaId;
   readonly descriptor: Buffer;
   readonly tombstone: Buffer | undefined;
-  readonly snapshot: { readonly index: number; readonly term: number; readonly mark: Buffer } | undefined;
+  readonly snapshot: { readonly index: number; readonly term: number; readonly metadata: Buffer } | undefined;
   readonly hardState: { readonly term: number; readonly votedFor: number; readonly commit: number };
   /** The terms of the newest `led` record. */
   readonly ledTerms: readonly number[];
@@ -61,11 +61,11 @@ export interface RecoveredReplica {
   /** All entries after `appliedIndexOf(replica)`, without a gap up to lastIndex. */
   readonly entries: readonly BinlogEntry[];
   /** Set when frames of this replica were damaged before the tail: it must be rebuilt from its peers. */
-  readonly damaged: string | undefined;
+  readonly corruptionReason: string | undefined;
 }
 
 /** Writes since the start, for metrics. */
-export interface BinlogFigures {
+export interface BinlogStats {
   /** Batches; each is one write and one sync. */
   batches: number;
   records: number;
@@ -96,12 +96,12 @@ export interface Binlog {
    */
   purge(): Promise<void>;
   readonly sizeBytes: number;
-  readonly figures: Readonly<BinlogFigures>;
-  /** How much room the disk had at the last sample: taken as the log grows, and by `sampleSpace`. */
-  readonly space: Space;
-  /** When `sampleSpace` is to be called again. A batch that waits for room is tried again by it. */
+  readonly stats: Readonly<BinlogStats>;
+  /** How much room the disk had at the last sample: taken as the log grows, and by `sampleDiskState`. */
+  readonly diskState: DiskState;
+  /** When `sampleDiskState` is to be called again. A batch that waits for room is tried again by it. */
   readonly sampleAfterMs: number;
-  sampleSpace(): Promise<Space>;
+  sampleDiskState(): Promise<DiskState>;
   readonly lastReplicaId: ReplicaId;
   /** Called when the process stops: records that wait for space, now and later, are rejected with DiskFull. */
   stopWaiting(): void;
@@ -125,7 +125,7 @@ export interface BinlogOptions {
   readonly freeBytesMin: number;
   readonly onPinned: (replicaId: ReplicaId) => void;
   /** A log up to this size is read whole when it is opened; of a larger one most segments are known by their catalogues (segment-index.ts). By default 128 MiB. */
-  readonly readWholeBytesMax?: number;
+  readonly fullScanBytesMax?: number;
   /** Waits for the next turn of the event loop, while the log is read; without it a whole segment is read in one turn. */
-  readonly nextTurn?: () => Promise<void>;
+  readonly yieldToEventLoop?: () => Promise<void>;
 }

@@ -14,8 +14,8 @@ export interface SegmentBounds {
 }
 
 export async function readBounds(files: Files): Promise<SegmentBounds | undefined> {
-  const bytes = await files.readWhole(BOUNDS_FILE);
-  return bytes && parsed(bytes.toString());
+  const bytes = await files.readFile(BOUNDS_FILE);
+  return bytes && parseBounds(bytes.toString());
 }
 
 /**
@@ -23,7 +23,7 @@ export async function readBounds(files: Files): Promise<SegmentBounds | undefine
  * the other has said.
  */
 export class BoundsWriter {
-  private turn: Promise<void> = Promise.resolve();
+  private pendingWrite: Promise<void> = Promise.resolve();
 
   constructor(
     private readonly files: Files,
@@ -31,19 +31,19 @@ export class BoundsWriter {
   ) {}
 
   /** Changes the bounds. They are durable when it resolves; if it rejects, nothing has changed. */
-  change(change: Partial<SegmentBounds>): Promise<void> {
-    const done = this.turn.then(async () => {
+  update(change: Partial<SegmentBounds>): Promise<void> {
+    const done = this.pendingWrite.then(async () => {
       const { oldest, newest } = { ...this.written, ...change };
-      await this.files.writeWhole(BOUNDS_FILE, Buffer.from(`${JSON.stringify({ oldest, newest })}\n`));
+      await this.files.writeFileAtomic(BOUNDS_FILE, Buffer.from(`${JSON.stringify({ oldest, newest })}\n`));
       this.written = { oldest, newest };
     });
-    this.turn = done.catch(() => {});
+    this.pendingWrite = done.catch(() => {});
     return done;
   }
 }
 
 /** The bounds in the file; undefined if the file is damaged. */
-function parsed(text: string): SegmentBounds | undefined {
+function parseBounds(text: string): SegmentBounds | undefined {
   const [, oldest, newest] = /^\{"oldest":(\d{1,10}),"newest":(\d{1,10})\}\n$/.exec(text) ?? [];
   return oldest === undefined ? undefined : { oldest: Number(oldest), newest: Number(newest) };
 }

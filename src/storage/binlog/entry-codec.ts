@@ -23,7 +23,7 @@ const ENTRY_OVERHEAD_BYTES = 8;
 
 /** `entries` is not empty and its indexes are consecutive. */
 export function encodeEntries(entries: readonly BinlogEntry[]): Buffer {
-  const out = new ByteWriter(32 + entriesBytes(entries));
+  const out = new ByteWriter(32 + estimateEntriesBytes(entries));
   writeEntries(out, entries);
   return out.finish();
 }
@@ -44,37 +44,37 @@ export function writeEntries(out: ByteWriter, entries: readonly BinlogEntry[]): 
 /** The entries' data aliases `payload`, which the caller must not change and which stays in memory as long. */
 export function decodeEntries(payload: Uint8Array): BinlogEntry[] {
   const entries: BinlogEntry[] = [];
-  walk(payload, (index, term, kind, input, lengthBytes) => {
+  forEachEntry(payload, (index, term, kind, input, lengthBytes) => {
     entries.push({ index, term, kind, data: input.raw(lengthBytes) });
   });
   return entries;
 }
 
 /** What the index needs to know of a run, without touching the data. */
-export function termRunsOf(payload: Uint8Array): TermRun[] {
+export function decodeTermRuns(payload: Uint8Array): TermRun[] {
   const runs: TermRun[] = [];
-  walk(payload, (index, term, _kind, input, lengthBytes) => {
+  forEachEntry(payload, (index, term, _kind, input, lengthBytes) => {
     if (lengthBytes > input.remaining) throw new FormatError(`entry ${index} is cut short`);
     input.position += lengthBytes;
-    extend(runs, index, term);
+    extendRuns(runs, index, term);
   });
   return runs;
 }
 
-export function termRunsOfEntries(entries: readonly BinlogEntry[]): TermRun[] {
+export function computeTermRuns(entries: readonly BinlogEntry[]): TermRun[] {
   const runs: TermRun[] = [];
-  for (const entry of entries) extend(runs, entry.index, entry.term);
+  for (const entry of entries) extendRuns(runs, entry.index, entry.term);
   return runs;
 }
 
 /** About what the entries take on disk; used for limits, not for offsets. */
-export function entriesBytes(entries: readonly BinlogEntry[]): number {
+export function estimateEntriesBytes(entries: readonly BinlogEntry[]): number {
   let sum = 0;
   for (const entry of entries) sum += entry.data.length + ENTRY_OVERHEAD_BYTES;
   return sum;
 }
 
-type Visit = (
+type EntryVisitor = (
   index: number,
   term: number,
   kind: BinlogEntry['kind'],
@@ -83,7 +83,7 @@ type Visit = (
 ) => void;
 
 /** `visit` stands before the entry's data and must consume it. */
-function walk(payload: Uint8Array, visit: Visit): void {
+function forEachEntry(payload: Uint8Array, visit: EntryVisitor): void {
   const input = new ByteReader(payload);
   const first = input.varint();
   const count = input.varint();
@@ -100,7 +100,7 @@ function walk(payload: Uint8Array, visit: Visit): void {
   input.end();
 }
 
-function extend(runs: TermRun[], index: number, term: number): void {
+function extendRuns(runs: TermRun[], index: number, term: number): void {
   const run = runs[runs.length - 1];
   if (run !== undefined && run.term === term) runs[runs.length - 1] = { first: run.first, last: index, term };
   else runs.push({ first: index, last: index, term });

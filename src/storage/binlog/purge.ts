@@ -17,22 +17,22 @@
  */
 
 import { isDiskFull } from '../disk-full.js';
-import { AMPLE, type Space } from '../disk-space.js';
+import { DISK_OK, type DiskState } from '../disk-space.js';
 import type { Files } from '../files.js';
 import type { BinlogOptions } from './binlog.js';
 import type { Region, ReplicaLog } from './binlog-index.js';
-import { type BinlogIndex, type SegmentInfo, smallRecordsOf } from './binlog-index.js';
+import { type BinlogIndex, metadataRecordsIn, type SegmentInfo } from './binlog-index.js';
 import type { BoundsWriter } from './bounds.js';
-import { entriesBytes } from './entry-codec.js';
+import { estimateEntriesBytes } from './entry-codec.js';
 import type { BinlogReader } from './reader.js';
 import type { StoredRecord } from './record.js';
-import { BINLOG_FOLDER, segmentPath } from './segment.js';
-import { dropCatalogue } from './segment-index.js';
+import { BINLOG_DIRECTORY, segmentPath } from './segment.js';
+import { dropSegmentIndex } from './segment-index.js';
 
-export interface PurgeHost {
+export interface PurgeDeps {
   /** Resolves when the records are durable; they are asked for when their batch is encoded. */
   enqueue(records: () => readonly StoredRecord[], bytes: number): Promise<void>;
-  space(): Space;
+  diskState(): DiskState;
 }
 
 interface Pin {
@@ -41,12 +41,12 @@ interface Pin {
   readonly bytes: number;
 }
 
-export class BinlogPurge {
+export class BinlogPurger {
   private running: Promise<void> | undefined;
   /** The newest segment whose pins were named. */
-  private namedSegment = 0;
+  private reportedSegment = 0;
   /** The newest segment that has to go because the disk got low; 0: it is not. */
-  private sweep = 0;
+  private lowDiskTarget = 0;
 
   constructor(
     private readonly files: Files,
@@ -54,12 +54,12 @@ export class BinlogPurge {
     private readonly options: BinlogOptions,
     private readonly index: BinlogIndex,
     private readonly reader: BinlogReader,
-    private readonly host: PurgeHost,
+    private readonly deps: PurgeDeps,
   ) {}
 
   /** A second call while one runs is the same one. */
   run(): Promise<void> {
-    this.running ??= this.freeAll().finally(() => {
+    this.running ??= this.purgeDueSegments().finally(() => {
       this.running = undefined;
     });
     return this.running;
@@ -70,78 +70,84 @@ export class BinlogPurge {
     await this.running?.catch(() => {});
   }
 
-  private async freeAll(): Promise<void> {
-    for (let victim = this.due(); victim !== undefined; victim = this.due()) {
-      if (!(await this.free(victim))) return;
+  private async purgeDueSegments(): Promise<void> {
+    for (let victim = this.nextVictim(); victim !== undefined; victim = this.nextVictim()) {
+      if (!(await this.purgeSegment(victim))) return;
     }
   }
 
   /** The oldest segment, if it has to go; never the one being written. */
-  private due(): SegmentInfo | undefined {
+  private nextVictim(): SegmentInfo | undefined {
     const { segments, sizeBytes } = this.index;
     const oldest = segments[0];
     if (oldest === undefined || segments.length < 2) return undefined;
-    return sizeBytes > this.options.binlogBytesMax || oldest.segment <= this.sweptUpTo() ? oldest : undefined;
+    return sizeBytes > this.options.binlogBytesMax || oldest.segment <= this.updateLowDiskTarget()
+      ? oldest
+      : undefined;
   }
 
   /** Once the disk gets low every segment that there is then has to go, whatever the bound. Once, or small records would go round. */
-  private sweptUpTo(): number {
-    if (this.host.space() === AMPLE) this.sweep = 0;
-    else if (this.sweep === 0) this.sweep = this.index.segments.at(-1)!.segment - 1;
-    return this.sweep;
+  private updateLowDiskTarget(): number {
+    if (this.deps.diskState() === DISK_OK) this.lowDiskTarget = 0;
+    else if (this.lowDiskTarget === 0) this.lowDiskTarget = this.index.segments.at(-1)!.segment - 1;
+    return this.lowDiskTarget;
   }
 
-  private async free(victim: SegmentInfo): Promise<boolean> {
-    const pins = this.pins(victim.segment);
-    if (pins.length > 0 && !this.mayCopy(victim, pins)) {
-      this.namedSegment = victim.segment;
-      for (const pin of pins) this.options.onPinned(pin.log.replicaId);
+  private async purgeSegment(victim: SegmentInfo): Promise<boolean> {
+    const findPins = this.findPins(victim.segment);
+    if (findPins.length > 0 && !this.shouldCopyForward(victim, findPins)) {
+      this.reportedSegment = victim.segment;
+      for (const pin of findPins) this.options.onPinned(pin.log.replicaId);
       return false;
     }
-    for (const pin of pins) await this.copyEntries(pin, victim.segment);
-    await this.host.enqueue(() => this.smallRecords(victim.segment), 0);
-    if (this.pins(victim.segment).length > 0) return false;
+    for (const pin of findPins) await this.copyEntries(pin, victim.segment);
+    await this.deps.enqueue(() => this.metadataRecords(victim.segment), 0);
+    if (this.findPins(victim.segment).length > 0) return false;
     const oldest = this.index.segments[1]!.segment;
-    if (!(await this.mayBegin(oldest))) return false;
-    await dropCatalogue(this.files, this.index, victim.segment);
+    if (!(await this.tryAdvanceBounds(oldest))) return false;
+    await dropSegmentIndex(this.files, this.index, victim.segment);
     await this.files.remove(segmentPath(victim.segment));
-    await this.files.syncFolder(BINLOG_FOLDER);
+    await this.files.syncDirectory(BINLOG_DIRECTORY);
     this.index.segments.shift();
     return true;
   }
 
   /** False where the disk has no room to say so: then nothing goes, and a later run tries again. */
-  private async mayBegin(oldest: number): Promise<boolean> {
+  private async tryAdvanceBounds(oldest: number): Promise<boolean> {
     try {
-      await this.bounds.change({ oldest });
+      await this.bounds.update({ oldest });
       return true;
-    } catch (why) {
-      if (!isDiskFull(why)) throw why;
+    } catch (error) {
+      if (!isDiskFull(error)) throw error;
       return false;
     }
   }
 
-  private mayCopy(victim: SegmentInfo, pins: readonly Pin[]): boolean {
-    if (victim.segment > this.namedSegment || pins.some((pin) => pin.log.damaged !== undefined)) return false;
-    const liveBytes = pins.reduce((sum, pin) => sum + pin.bytes, 0);
+  private shouldCopyForward(victim: SegmentInfo, findPins: readonly Pin[]): boolean {
+    if (
+      victim.segment > this.reportedSegment ||
+      findPins.some((pin) => pin.log.corruptionReason !== undefined)
+    )
+      return false;
+    const liveBytes = findPins.reduce((sum, pin) => sum + pin.bytes, 0);
     return liveBytes <= victim.bytes / 2 || this.liveBytes() <= this.index.sizeBytes / 2;
   }
 
   /** Entries of all segments that are not released. */
   private liveBytes(): number {
     let bytes = 0;
-    for (const log of this.index.sorted()) {
-      for (const region of log.unreleasedRegions) bytes += region.ownBytes;
+    for (const log of this.index.sortedReplicas()) {
+      for (const region of log.unreleasedRegions) bytes += region.replicaBytes;
     }
     return bytes;
   }
 
-  private pins(segment: number): Pin[] {
+  private findPins(segment: number): Pin[] {
     const pins: Pin[] = [];
-    for (const log of this.index.sorted()) {
+    for (const log of this.index.sortedReplicas()) {
       const regions = log.regionsIn(segment).filter((region) => region.last > log.releasedIndex);
-      const bytes = regions.reduce((sum, region) => sum + region.ownBytes, 0);
-      if (regions.length > 0 || log.damaged !== undefined) pins.push({ log, regions, bytes });
+      const bytes = regions.reduce((sum, region) => sum + region.replicaBytes, 0);
+      if (regions.length > 0 || log.corruptionReason !== undefined) pins.push({ log, regions, bytes });
     }
     return pins;
   }
@@ -151,18 +157,24 @@ export class BinlogPurge {
     for (const region of regions) {
       if (region.last <= log.releasedIndex) continue; // Released, or gone, while others were copied.
       const entries = await this.reader.readRegion(replicaId, region, log.releasedIndex + 1);
-      await this.host.enqueue(() => {
+      await this.deps.enqueue(() => {
         const live = entries.filter(({ index, term }) => {
-          const now = log.regionOf(index);
-          return now !== undefined && now.term === term && pinsSegment(log, now, segment);
+          const currentRegion = log.regionOf(index);
+          return (
+            currentRegion !== undefined &&
+            currentRegion.term === term &&
+            pinsSegment(log, currentRegion, segment)
+          );
         });
         return live.length === 0 ? [] : [{ kind: 'entries', replicaId, entries: live, copied: true }];
-      }, entriesBytes(entries));
+      }, estimateEntriesBytes(entries));
     }
   }
 
-  private smallRecords(segment: number): StoredRecord[] {
-    return this.index.sorted().flatMap((log) => smallRecordsOf(log, segment, startRecord(log, segment)));
+  private metadataRecords(segment: number): StoredRecord[] {
+    return this.index
+      .sortedReplicas()
+      .flatMap((log) => metadataRecordsIn(log, segment, logStartRecord(log, segment)));
   }
 }
 
@@ -171,7 +183,7 @@ function pinsSegment(log: ReplicaLog, region: Region, segment: number): boolean 
 }
 
 /** Needed where released entries go with the segment, or where the record that told the start goes. */
-function startRecord(log: ReplicaLog, segment: number): StoredRecord | undefined {
+function logStartRecord(log: ReplicaLog, segment: number): StoredRecord | undefined {
   let index = log.logStart?.segment === segment ? log.compactedIndex : 0;
   for (const region of log.regionsIn(segment))
     index = Math.max(index, Math.min(region.last, log.releasedIndex));

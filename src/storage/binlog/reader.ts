@@ -6,18 +6,18 @@
 
 import type { Files } from '../files.js';
 import type { BinlogEntry, ReplicaId } from './binlog.js';
-import type { BinlogIndex, Place, Region, ReplicaLog } from './binlog-index.js';
+import type { BinlogIndex, FrameLocation, Region, ReplicaLog } from './binlog-index.js';
 import { decodeEntries } from './entry-codec.js';
-import { type GoodFrame, parseFrame } from './record.js';
+import { parseFrame, type ValidFrame } from './record.js';
 import { segmentPath } from './segment.js';
-import { dropCatalogue } from './segment-index.js';
+import { dropSegmentIndex } from './segment-index.js';
 
 export class BinlogReader {
   constructor(
     private readonly files: Files,
     private readonly index: BinlogIndex,
     /** Resolves when everything up to this place was written to the file. */
-    private readonly written: (place: Place) => Promise<void>,
+    private readonly waitUntilWritten: (location: FrameLocation) => Promise<void>,
   ) {}
 
   /**
@@ -28,31 +28,32 @@ export class BinlogReader {
     for (;;) {
       const log = this.index.replicas.get(replicaId);
       if (log?.regionOf(from) === undefined) return [];
-      const { cuts } = log;
+      const { regionVersion } = log;
       try {
         const entries = await this.collect(log, from, bytesMax);
-        if (log.cuts === cuts) return entries;
+        if (log.regionVersion === regionVersion) return entries;
       } catch (error) {
-        if (log.cuts === cuts) throw error;
+        if (log.regionVersion === regionVersion) throw error;
       }
     }
   }
 
   /** The region's entries that are not before `from`. */
-  async readRegion(replicaId: ReplicaId, asked: Region, from: number): Promise<BinlogEntry[]> {
-    const region = { ...asked };
-    await this.written(region);
+  async readRegion(replicaId: ReplicaId, requestedRegion: Region, from: number): Promise<BinlogEntry[]> {
+    const region = { ...requestedRegion };
+    await this.waitUntilWritten(region);
     const path = segmentPath(region.segment);
     const bytes = await this.files.read(path, region.offset, region.endOffset - region.offset);
     const entries: BinlogEntry[] = [];
     for (let position = 0; position < bytes.length; ) {
       const frame = parseFrame(bytes, position, region.segment);
       if (frame.kind !== 'good') {
-        await dropCatalogue(this.files, this.index, region.segment);
+        await dropSegmentIndex(this.files, this.index, region.segment);
         throw new Error(`binlog: damage in ${path} at ${region.offset + position}`);
       }
       position = frame.endOffset;
-      if (frame.replicaId === replicaId) keepOf(frame, region, Math.max(from, region.first), entries);
+      if (frame.replicaId === replicaId)
+        collectFrameEntries(frame, region, Math.max(from, region.first), entries);
     }
     const missing = region.last + 1 - Math.max(from, region.first) - entries.length;
     if (missing !== 0) throw new Error(`binlog: ${missing} entries missing in ${path} at ${region.offset}`);
@@ -60,15 +61,15 @@ export class BinlogReader {
   }
 
   private async collect(log: ReplicaLog, from: number, bytesMax: number): Promise<BinlogEntry[]> {
-    const taken: BinlogEntry[] = [];
+    const entries: BinlogEntry[] = [];
     let bytes = 0;
     for (let next = from; ; ) {
       const region = log.regionOf(next);
-      if (region === undefined) return taken;
+      if (region === undefined) return entries;
       for (const entry of await this.readRegion(log.replicaId, region, next)) {
         bytes += entry.data.length;
-        if (taken.length > 0 && bytes > bytesMax) return taken;
-        taken.push(entry);
+        if (entries.length > 0 && bytes > bytesMax) return entries;
+        entries.push(entry);
         next = entry.index + 1;
       }
     }
@@ -76,7 +77,7 @@ export class BinlogReader {
 }
 
 /** Entries are copied out, or a few bytes would keep the whole stretch in memory. */
-function keepOf(frame: GoodFrame, region: Region, from: number, entries: BinlogEntry[]): void {
+function collectFrameEntries(frame: ValidFrame, region: Region, from: number, entries: BinlogEntry[]): void {
   if (frame.recordKind !== 'entries') return;
   for (const entry of decodeEntries(frame.payload)) {
     if (entry.index < from || entry.index > region.last || entry.term !== region.term) continue;

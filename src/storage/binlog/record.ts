@@ -39,7 +39,7 @@ export type StoredRecord = (
     }
 ) & { readonly copied?: true };
 
-export type SmallRecord = Exclude<StoredRecord, { kind: 'entries' }>;
+export type MetadataRecord = Exclude<StoredRecord, { kind: 'entries' }>;
 export type StoredKind = StoredRecord['kind'];
 
 const KIND_CODES: Readonly<Record<StoredKind, number>> = {
@@ -63,7 +63,7 @@ const KINDS: readonly (StoredKind | undefined)[] = [
 ];
 const STARTS_BATCH = 0x80;
 const COPIED = 0x40;
-const HEADER_SPACE = Buffer.alloc(FRAME_HEADER_BYTES);
+const HEADER_PLACEHOLDER = Buffer.alloc(FRAME_HEADER_BYTES);
 
 /** Where a frame lies in its batch. */
 export interface FrameSpan {
@@ -94,7 +94,7 @@ export class BatchEncoder {
 
   add(record: StoredRecord): FrameSpan {
     const start = this.out.length;
-    this.out.raw(HEADER_SPACE);
+    this.out.raw(HEADER_PLACEHOLDER);
     writePayload(this.out, record);
     const span = { start, end: this.out.length };
     const flags = (start === 0 && this.startsBatch ? STARTS_BATCH : 0) | (record.copied ? COPIED : 0);
@@ -107,12 +107,12 @@ export class BatchEncoder {
     const bytes = this.out.finish();
     const seed = segmentSeed(segment);
     for (const { span, replicaId, code } of this.frames)
-      sealFrame(bytes, span.start, span.end, replicaId, code, seed);
+      writeFrameHeader(bytes, span.start, span.end, replicaId, code, seed);
     return bytes;
   }
 }
 
-function sealFrame(
+function writeFrameHeader(
   bytes: Buffer,
   start: number,
   end: number,
@@ -144,7 +144,7 @@ function writePayload(out: ByteWriter, record: StoredRecord): void {
         .varint(record.index)
         .varint(record.term)
         .u8(record.keepsSuffix ? 1 : 0);
-      out.raw(record.mark);
+      out.raw(record.metadata);
       return;
     case 'tombstone':
       out.raw(record.tombstone);
@@ -160,7 +160,7 @@ function writePayload(out: ByteWriter, record: StoredRecord): void {
 }
 
 /** A frame whose header and CRC hold; its payload is decoded only when asked for. */
-export interface GoodFrame {
+export interface ValidFrame {
   readonly kind: 'good';
   readonly offset: number;
   readonly endOffset: number;
@@ -173,7 +173,7 @@ export interface GoodFrame {
 }
 
 export type ParsedFrame =
-  | GoodFrame
+  | ValidFrame
   /** The header can be trusted, the payload can't, or lies beyond the bytes at hand. */
   | { readonly kind: 'badPayload'; readonly endOffset: number; readonly replicaId: ReplicaId }
   | { readonly kind: 'badHeader' };
@@ -182,15 +182,15 @@ export type ParsedFrame =
 export function parseFrame(bytes: Buffer, offset: number, segment: number, base = 0): ParsedFrame {
   const seed = segmentSeed(segment);
   const at = offset - base;
-  if (!headerHolds(bytes, at, seed)) return { kind: 'badHeader' };
+  if (!isHeaderValid(bytes, at, seed)) return { kind: 'badHeader' };
   const end = at + bytes.readUInt32BE(at);
   const endOffset = base + end;
   const replicaId = bytes.readUInt32BE(at + 8);
   const code = bytes[at + 12]!;
   const recordKind = KINDS[code & ~(STARTS_BATCH | COPIED)];
-  const holds =
+  const isPayloadValid =
     end <= bytes.length && crc32c(bytes.subarray(at + 8, end), seed) === bytes.readUInt32BE(at + 4);
-  if (!holds || recordKind === undefined) return { kind: 'badPayload', endOffset, replicaId };
+  if (!isPayloadValid || recordKind === undefined) return { kind: 'badPayload', endOffset, replicaId };
   return {
     kind: 'good',
     offset,
@@ -204,10 +204,10 @@ export function parseFrame(bytes: Buffer, offset: number, segment: number, base 
 }
 
 /** The first good frame at or after `from`, however far. */
-export function findFrame(bytes: Buffer, from: number, segment: number, base = 0): GoodFrame | undefined {
+export function findFrame(bytes: Buffer, from: number, segment: number, base = 0): ValidFrame | undefined {
   const seed = segmentSeed(segment);
   for (let offset = from; offset - base + FRAME_HEADER_BYTES <= bytes.length; offset++) {
-    if (!headerHolds(bytes, offset - base, seed)) continue;
+    if (!isHeaderValid(bytes, offset - base, seed)) continue;
     const frame = parseFrame(bytes, offset, segment, base);
     if (frame.kind === 'good') return frame;
   }
@@ -227,14 +227,14 @@ export function endOfFrames(bytes: Buffer, from: number): number {
 }
 
 /** Throws FormatError where a frame with a good CRC has a payload that makes no sense. Results alias the payload. */
-export function decodeRecord(frame: GoodFrame): StoredRecord {
-  if (frame.recordKind !== 'entries') return decodeSmall(frame);
+export function decodeRecord(frame: ValidFrame): StoredRecord {
+  if (frame.recordKind !== 'entries') return decodeMetadataRecord(frame);
   const { replicaId, copied, payload } = frame;
   return { kind: 'entries', replicaId, entries: decodeEntries(payload), ...(copied && { copied }) };
 }
 
 /** For every kind but entries. */
-export function decodeSmall(frame: GoodFrame): SmallRecord {
+export function decodeMetadataRecord(frame: ValidFrame): MetadataRecord {
   const { replicaId, payload } = frame;
   const input = new ByteReader(payload);
   const record = readPayload(frame.recordKind, replicaId, payload, input);
@@ -247,7 +247,7 @@ function readPayload(
   replicaId: ReplicaId,
   payload: Buffer,
   input: ByteReader,
-): SmallRecord {
+): MetadataRecord {
   switch (kind) {
     case 'hardState':
       return { kind, replicaId, term: input.varint(), votedFor: input.varint(), commit: input.varint() };
@@ -256,8 +256,8 @@ function readPayload(
     case 'tombstone':
       return { kind, replicaId, tombstone: input.raw(payload.length) };
     case 'snapshot': {
-      const fields = { index: input.varint(), term: input.varint(), keepsSuffix: flag(input.u8()) };
-      return { kind, replicaId, ...fields, mark: input.raw(input.remaining) };
+      const fields = { index: input.varint(), term: input.varint(), keepsSuffix: decodeFlag(input.u8()) };
+      return { kind, replicaId, ...fields, metadata: input.raw(input.remaining) };
     }
     case 'logStart':
       return { kind, replicaId, index: input.varint(), term: input.varint() };
@@ -270,16 +270,16 @@ function readPayload(
 
 function readTerms(input: ByteReader): number[] {
   const terms: number[] = [];
-  for (let left = input.varint(); left > 0; left--) terms.push(input.varint());
+  for (let remaining = input.varint(); remaining > 0; remaining--) terms.push(input.varint());
   return terms;
 }
 
-function flag(value: number): boolean {
+function decodeFlag(value: number): boolean {
   if (value > 1) throw new FormatError(`flag ${value}`);
   return value === 1;
 }
 
-function headerHolds(bytes: Buffer, offset: number, seed: number): boolean {
+function isHeaderValid(bytes: Buffer, offset: number, seed: number): boolean {
   if (offset + FRAME_HEADER_BYTES > bytes.length) return false;
   const length = bytes.readUInt32BE(offset);
   if (length < FRAME_HEADER_BYTES) return false;
@@ -297,14 +297,14 @@ function headerCheck(length: number, replicaId: number, code: number, seed: numb
   return (mix ^ (mix >>> 16)) & 0xffffff;
 }
 
-let seedOf = { segment: -1, seed: 0 };
+let cachedSeed = { segment: -1, seed: 0 };
 
 /** Frames of one segment come in a row, so the last answer is nearly always the next one. */
 function segmentSeed(segment: number): number {
-  if (seedOf.segment !== segment) {
+  if (cachedSeed.segment !== segment) {
     const number = Buffer.allocUnsafe(4);
     number.writeUInt32BE(segment);
-    seedOf = { segment, seed: crc32c(number) };
+    cachedSeed = { segment, seed: crc32c(number) };
   }
-  return seedOf.seed;
+  return cachedSeed.seed;
 }

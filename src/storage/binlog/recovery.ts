@@ -16,12 +16,17 @@ import type { AppendFile, Files } from '../files.js';
 import type { Binlog, BinlogEntry, BinlogOptions, RecoveredReplica, ReplicaId } from './binlog.js';
 import { BinlogIndex, type ReplicaLog } from './binlog-index.js';
 import { readBounds } from './bounds.js';
-import { decodeEntries, termRunsOf } from './entry-codec.js';
-import { decodeSmall, type GoodFrame } from './record.js';
+import { decodeEntries, decodeTermRuns } from './entry-codec.js';
+import { decodeMetadataRecord, type ValidFrame } from './record.js';
 import { scrubSegments } from './scrub.js';
-import { BINLOG_FOLDER, type Damage, isUnused, type SegmentHeader, segmentPath } from './segment.js';
-import { type Catalogues, keepCatalogues, readCatalogues, takeSegment } from './segment-index.js';
-import { SegmentReader, segmentsOf } from './segment-reader.js';
+import { BINLOG_DIRECTORY, type Corruption, isUnused, type SegmentHeader, segmentPath } from './segment.js';
+import {
+  applySegmentIndex,
+  pruneSegmentIndexes,
+  readSegmentIndexes,
+  type SegmentIndexes,
+} from './segment-index.js';
+import { parseSegmentNumbers, SegmentReader } from './segment-reader.js';
 import { SegmentedBinlog } from './writer.js';
 
 /** What the owner of a replica is asked for its applied index. Never asked about a dead replica. */
@@ -36,7 +41,7 @@ export interface OpenedBinlog {
   /** Every replica that ever lived here and whose records are kept, dead ones included; ordered by id. */
   readonly replicas: ReadonlyMap<ReplicaId, RecoveredReplica>;
   /** One sentence for each place where frames are missing. */
-  readonly damage: readonly string[];
+  readonly corruption: readonly string[];
   /** Such a place may have held the only traces of a replica: what is told of replicas may not be all that there were. */
   readonly replicasMayBeMissing: boolean;
   /** Bytes of a last batch that was never acknowledged, now cut off. */
@@ -51,93 +56,94 @@ export interface OpenedBinlog {
 /** Skipped where descriptors may have been lost: more than a segment could hold in any sane use. */
 const LOST_IDS_MAX = 65_536;
 
-/** `appliedIndexOf` tells up to where the engine holds the replica's entries, synced; it must be known beforehand. */
+/** `getAppliedIndex` tells up to where the engine holds the replica's entries, synced; it must be known beforehand. */
 export async function openBinlog(
   files: Files,
   options: BinlogOptions,
-  appliedIndexOf: (replica: ReplicaIdentity) => number,
+  getAppliedIndex: (replica: ReplicaIdentity) => number,
 ): Promise<OpenedBinlog> {
-  await files.makeFolder(BINLOG_FOLDER);
-  await files.syncFolder('.');
-  const names = await files.list(BINLOG_FOLDER);
-  const opening = new Opening(files, options, segmentsOf(names), appliedIndexOf);
-  const { replay, entries, file } = await opening.run(await readCatalogues(files, names, options));
+  await files.createDirectory(BINLOG_DIRECTORY);
+  await files.syncDirectory('.');
+  const names = await files.list(BINLOG_DIRECTORY);
+  const recovery = new Recovery(files, options, parseSegmentNumbers(names), getAppliedIndex);
+  const { replay, entries, file } = await recovery.run(await readSegmentIndexes(files, names, options));
   const { index } = replay;
-  await keepCatalogues(files, names, index);
+  await pruneSegmentIndexes(files, names, index);
   const replicas = new Map<ReplicaId, RecoveredReplica>();
-  for (const log of index.sorted())
-    replicas.set(log.replicaId, recovered(log, entries.get(log.replicaId) ?? []));
-  const damage = replay.damage.map((place) => sentenceOf(place));
-  const replicasMayBeMissing = replay.damage.some(({ replicaId }) => replicaId === undefined);
+  for (const log of index.sortedReplicas())
+    replicas.set(log.replicaId, toRecoveredReplica(log, entries.get(log.replicaId) ?? []));
+  const corruption = replay.corruption.map((corruption) => describeCorruption(corruption));
+  const replicasMayBeMissing = replay.corruption.some(({ replicaId }) => replicaId === undefined);
   return {
     binlog: new SegmentedBinlog(files, options, index, file),
     replicas,
-    damage,
+    corruption,
     replicasMayBeMissing,
-    tornBytes: opening.tornBytes,
+    tornBytes: recovery.tornBytes,
     scrub: (pause) => scrubSegments(files, index, pause),
   };
 }
 
-interface Replayed {
+interface ReplayResult {
   readonly replay: Replay;
   /** All that the engine doesn't have. */
   readonly entries: ReadonlyMap<ReplicaId, readonly BinlogEntry[]>;
   readonly file: AppendFile | undefined;
   /** False: frames are missing, or a replica is damaged otherwise. */
-  readonly isWhole: boolean;
+  readonly isIntact: boolean;
 }
 
 /** Goes by the catalogues first. Where something is wrong then, all frames are read: only they tell what, and whose it was. */
-class Opening {
+class Recovery {
   tornBytes = 0;
 
   constructor(
     private readonly files: Files,
     private readonly options: BinlogOptions,
     private readonly segments: readonly number[],
-    private readonly appliedIndexOf: (replica: ReplicaIdentity) => number,
+    private readonly getAppliedIndex: (replica: ReplicaIdentity) => number,
   ) {}
 
-  async run(catalogues: Catalogues): Promise<Replayed> {
-    const found = await this.replay(catalogues);
-    if (found.isWhole || catalogues.size === 0) return found;
+  async run(segmentIndexes: SegmentIndexes): Promise<ReplayResult> {
+    const found = await this.replay(segmentIndexes);
+    if (found.isIntact || segmentIndexes.size === 0) return found;
     await found.file?.close();
     return this.replay(new Map());
   }
 
-  private async replay(catalogues: Catalogues): Promise<Replayed> {
-    const reader = new SegmentReader(this.files, this.options.nextTurn ?? (() => Promise.resolve()));
-    const replay = new Replay(this.files, reader, catalogues);
+  private async replay(segmentIndexes: SegmentIndexes): Promise<ReplayResult> {
+    const reader = new SegmentReader(this.files, this.options.yieldToEventLoop ?? (() => Promise.resolve()));
+    const replay = new Replay(this.files, reader, segmentIndexes);
     await replay.run(this.segments);
     this.tornBytes += replay.tornBytes;
     const file = await replay.openLast();
     const { index } = replay;
     const applied = new Map<ReplicaId, number>();
-    for (const log of index.sorted()) applied.set(log.replicaId, judge(log, this.appliedIndexOf));
-    const entries = await unappliedEntries(reader, index, applied);
-    const isThere = (log: ReplicaLog): boolean => {
+    for (const log of index.sortedReplicas())
+      applied.set(log.replicaId, validateReplicaLog(log, this.getAppliedIndex));
+    const entries = await readUnappliedEntries(reader, index, applied);
+    const hasAllEntries = (log: ReplicaLog): boolean => {
       const { replicaId, compactedIndex, lastIndex } = log;
       const from = Math.max(applied.get(replicaId)!, compactedIndex);
-      return log.damaged === undefined && (entries.get(replicaId)?.length ?? 0) === lastIndex - from;
+      return log.corruptionReason === undefined && (entries.get(replicaId)?.length ?? 0) === lastIndex - from;
     };
-    const isWhole = replay.damage.length === 0 && index.sorted().every(isThere);
-    return { replay, entries, file, isWhole };
+    const isIntact = replay.corruption.length === 0 && index.sortedReplicas().every(hasAllEntries);
+    return { replay, entries, file, isIntact };
   }
 }
 
 /** One pass over all segments, oldest first. */
 class Replay {
   readonly index = new BinlogIndex();
-  readonly damage: Damage[] = [];
+  readonly corruption: Corruption[] = [];
   tornBytes = 0;
   /** Replicas that were created after the last place where anyone's frames may be missing. */
-  private bornSince = new Set<ReplicaId>();
+  private createdAfterCorruption = new Set<ReplicaId>();
 
   constructor(
     private readonly files: Files,
     private readonly reader: SegmentReader,
-    private readonly catalogues: Catalogues,
+    private readonly segmentIndexes: SegmentIndexes,
   ) {}
 
   async run(segments: readonly number[]): Promise<void> {
@@ -147,17 +153,17 @@ class Replay {
     this.index.oldestSegment = expected;
     const newest = Math.max(bounds?.newest ?? 0, segments.at(-1) ?? 0);
     for (const [at, segment] of segments.entries()) {
-      if (segment !== expected) this.note({ segment: expected, offset: 0, replicaId: undefined });
+      if (segment !== expected) this.recordCorruption({ segment: expected, offset: 0, replicaId: undefined });
       const mayBeUnused = segment === newest && segment > (bounds?.newest ?? 0);
       if (!mayBeUnused || !(await this.removeUnused(segment)))
         await this.replaySegment(segment, segment === newest, segments[at + 1]);
       expected = segment + 1;
     }
-    if (expected <= newest) this.note({ segment: expected, offset: 0, replicaId: undefined });
+    if (expected <= newest) this.recordCorruption({ segment: expected, offset: 0, replicaId: undefined });
     const last = this.index.segments.at(-1)?.segment ?? 0;
     // One that was begun and never used has its number given again.
     this.index.newestSegment = Math.max(bounds?.newest ?? 0, last);
-    this.spread();
+    this.applyUnattributedCorruption();
   }
 
   /**
@@ -170,37 +176,37 @@ class Replay {
     const file = await this.files.open(segmentPath(last.segment));
     if (file.lengthBytes > last.bytes) await file.truncate(last.bytes);
     await file.sync();
-    await this.files.syncFolder(BINLOG_FOLDER);
+    await this.files.syncDirectory(BINLOG_DIRECTORY);
     return file;
   }
 
   /** Removes a segment that may never have got a frame. */
   private async removeUnused(segment: number): Promise<boolean> {
-    if ((await this.reader.header(segment)) !== undefined) return false;
-    const bytes = await this.files.readWhole(segmentPath(segment));
+    if ((await this.reader.readHeader(segment)) !== undefined) return false;
+    const bytes = await this.files.readFile(segmentPath(segment));
     if (bytes !== undefined && !isUnused(bytes, segment)) return false;
     await this.files.remove(segmentPath(segment));
-    await this.files.syncFolder(BINLOG_FOLDER);
+    await this.files.syncDirectory(BINLOG_DIRECTORY);
     return true;
   }
 
   private async replaySegment(
     segment: number,
     isLast: boolean,
-    following: number | undefined,
+    nextSegment: number | undefined,
   ): Promise<void> {
-    const catalogue = this.catalogues.get(segment);
-    if (catalogue !== undefined && !isLast) {
-      this.checkHeader(catalogue.header);
-      takeSegment(this.index, catalogue);
+    const segmentIndex = this.segmentIndexes.get(segment);
+    if (segmentIndex !== undefined && !isLast) {
+      this.checkHeader(segmentIndex.header);
+      applySegmentIndex(this.index, segmentIndex);
       return;
     }
-    this.checkHeader(await this.reader.header(segment));
+    this.checkHeader(await this.reader.readHeader(segment));
     const visitor = {
-      frame: (frame: GoodFrame) => this.take(frame, segment),
-      damage: (place: Damage) => this.note(place),
+      frame: (frame: ValidFrame) => this.applyFrame(frame, segment),
+      corruption: (corruption: Corruption) => this.recordCorruption(corruption),
     };
-    const scan = await this.reader.scan(segment, isLast, visitor, following);
+    const scan = await this.reader.scan(segment, isLast, visitor, nextSegment);
     this.tornBytes += scan.tornBytes;
     this.index.segments.push({ segment, bytes: scan.endBytes });
   }
@@ -209,73 +215,75 @@ class Replay {
   private checkHeader(header: SegmentHeader | undefined): void {
     if (header === undefined) return;
     this.index.lastReplicaId = Math.max(this.index.lastReplicaId, header.lastReplicaId);
-    const before = this.index.segments[this.index.segments.length - 1];
-    if (before?.segment !== header.segment - 1 || before.bytes === header.previousEndBytes) return;
-    this.note({ segment: before.segment, offset: before.bytes, replicaId: undefined });
+    const previous = this.index.segments[this.index.segments.length - 1];
+    if (previous?.segment !== header.segment - 1 || previous.bytes === header.previousEndBytes) return;
+    this.recordCorruption({ segment: previous.segment, offset: previous.bytes, replicaId: undefined });
   }
 
-  private take(frame: GoodFrame, segment: number): void {
+  private applyFrame(frame: ValidFrame, segment: number): void {
     const { offset, endOffset, replicaId, copied } = frame;
-    const place = { segment, offset, endOffset };
+    const location = { segment, offset, endOffset };
     try {
       if (frame.recordKind === 'entries') {
-        this.index.applyEntries(replicaId, termRunsOf(frame.payload), place, copied);
+        this.index.applyEntries(replicaId, decodeTermRuns(frame.payload), location, copied);
         return;
       }
-      const record = decodeSmall({ ...frame, payload: Buffer.from(frame.payload) });
-      this.index.applySmall(record, place);
-      if (record.kind === 'birth' && !copied) this.bornSince.add(replicaId);
+      const record = decodeMetadataRecord({ ...frame, payload: Buffer.from(frame.payload) });
+      this.index.applyMetadata(record, location);
+      if (record.kind === 'birth' && !copied) this.createdAfterCorruption.add(replicaId);
     } catch (error) {
       if (!(error instanceof FormatError)) throw error;
-      this.note({ segment, offset, replicaId });
+      this.recordCorruption({ segment, offset, replicaId });
     }
   }
 
-  private note(place: Damage): void {
-    this.damage.push(place);
-    this.index.isDamaged = true;
-    if (place.replicaId === undefined) this.bornSince = new Set();
-    else blame(this.index.log(place.replicaId), place);
+  private recordCorruption(corruption: Corruption): void {
+    this.corruption.push(corruption);
+    this.index.isCorrupt = true;
+    if (corruption.replicaId === undefined) this.createdAfterCorruption = new Set();
+    else markCorrupt(this.index.getOrCreateLog(corruption.replicaId), corruption);
   }
 
   /** Frames that may have been anyone's: only those are safe whose whole life lies after them. */
-  private spread(): void {
-    const place = this.damage.findLast((each) => each.replicaId === undefined);
-    if (place === undefined) return;
+  private applyUnattributedCorruption(): void {
+    const corruption = this.corruption.findLast((each) => each.replicaId === undefined);
+    if (corruption === undefined) return;
     this.index.lastReplicaId += LOST_IDS_MAX;
-    for (const log of this.index.sorted()) if (!this.bornSince.has(log.replicaId)) blame(log, place);
+    for (const log of this.index.sortedReplicas())
+      if (!this.createdAfterCorruption.has(log.replicaId)) markCorrupt(log, corruption);
   }
 }
 
-function blame(log: ReplicaLog, place: Damage): void {
-  if (log.tombstone === undefined) log.damaged ??= sentenceOf(place);
+function markCorrupt(log: ReplicaLog, corruption: Corruption): void {
+  if (log.tombstone === undefined) log.corruptionReason ??= describeCorruption(corruption);
 }
 
 /** Looks for what no frame's damage shows, and answers up to where entries are applied. */
-function judge(log: ReplicaLog, appliedIndexOf: (replica: ReplicaIdentity) => number): number {
+function validateReplicaLog(log: ReplicaLog, getAppliedIndex: (replica: ReplicaIdentity) => number): number {
   if (log.tombstone !== undefined) return 0;
   if (log.descriptor === undefined) {
-    log.damaged ??= 'the record that created it is not in the log';
+    log.corruptionReason ??= 'the record that created it is not in the log';
     return 0;
   }
-  const hole = log.firstHole();
-  if (hole !== undefined) log.damaged ??= `entry ${hole} is missing`;
+  const missingIndex = log.firstMissingIndex();
+  if (missingIndex !== undefined) log.corruptionReason ??= `entry ${missingIndex} is missing`;
   const { replicaId, compactedIndex, lastIndex } = log;
-  const applied = appliedIndexOf({
+  const applied = getAppliedIndex({
     replicaId,
     descriptor: log.descriptor.value,
     snapshot: log.snapshot?.value,
   });
   if (applied < compactedIndex)
-    log.damaged ??= `the log starts after ${compactedIndex}, the state ends at ${applied}`;
-  if (applied > lastIndex) log.damaged ??= `the state holds entry ${applied}, the log ends at ${lastIndex}`;
+    log.corruptionReason ??= `the log starts after ${compactedIndex}, the state ends at ${applied}`;
+  if (applied > lastIndex)
+    log.corruptionReason ??= `the state holds entry ${applied}, the log ends at ${lastIndex}`;
   return applied;
 }
 
 /** A damaged replica's entries are not handed out: with a part of its log it could only do harm. */
-function recovered(log: ReplicaLog, entries: readonly BinlogEntry[]): RecoveredReplica {
-  const { replicaId, compactedIndex, compactedTerm, damaged } = log;
-  const lastIndex = damaged === undefined ? log.lastIndex : compactedIndex;
+function toRecoveredReplica(log: ReplicaLog, entries: readonly BinlogEntry[]): RecoveredReplica {
+  const { replicaId, compactedIndex, compactedTerm, corruptionReason } = log;
+  const lastIndex = corruptionReason === undefined ? log.lastIndex : compactedIndex;
   const hardState = log.hardState?.value ?? { term: 0, votedFor: 0, commit: 0 };
   // The commit index is a hint that may lag, or be ahead of entries whose batch was torn.
   const commit = Math.max(compactedIndex, Math.min(hardState.commit, lastIndex));
@@ -288,18 +296,23 @@ function recovered(log: ReplicaLog, entries: readonly BinlogEntry[]): RecoveredR
     ledTerms: log.led?.value ?? [],
     compactedIndex,
     compactedTerm,
-    terms: damaged === undefined ? log.terms() : [],
+    terms: corruptionReason === undefined ? log.terms() : [],
     lastIndex,
-    runs: damaged === undefined ? log.regions.map(({ last, ownBytes }) => ({ last, bytes: ownBytes })) : [],
-    entries: damaged === undefined ? entries : [],
-    damaged,
+    runs:
+      corruptionReason === undefined
+        ? log.regions.map(({ last, replicaBytes }) => ({ last, bytes: replicaBytes }))
+        : [],
+    entries: corruptionReason === undefined ? entries : [],
+    corruptionReason,
   };
 }
 
-export function sentenceOf(place: Damage): string {
-  const whose =
-    place.replicaId === undefined ? 'frames of any replica' : `a frame of replica ${place.replicaId}`;
-  return `${segmentPath(place.segment)} at ${place.offset}: ${whose} may be missing`;
+export function describeCorruption(corruption: Corruption): string {
+  const subject =
+    corruption.replicaId === undefined
+      ? 'frames of any replica'
+      : `a frame of replica ${corruption.replicaId}`;
+  return `${segmentPath(corruption.segment)} at ${corruption.offset}: ${subject} may be missing`;
 }
 
 // Reads the entries that the engine doesn't have yet, when the log is opened.
@@ -308,40 +321,50 @@ export function sentenceOf(place: Damage): string {
  * After `applied`, in order. Each segment with wanted entries is read once, whoever's they are; where one of its frames is not
  * whole, entries are missing here.
  */
-async function unappliedEntries(
+async function readUnappliedEntries(
   reader: SegmentReader,
   index: BinlogIndex,
   applied: ReadonlyMap<ReplicaId, number>,
 ): Promise<Map<ReplicaId, BinlogEntry[]>> {
   const found = new Map<ReplicaId, BinlogEntry[]>();
-  const whose = new Map<number, Set<ReplicaId>>();
+  const replicasBySegment = new Map<number, Set<ReplicaId>>();
   for (const { segment } of index.segments) {
-    const wanting = index.sorted().filter((log) => wants(log, segment, applied));
-    if (wanting.length > 0) whose.set(segment, new Set(wanting.map(({ replicaId }) => replicaId)));
+    const logs = index.sortedReplicas().filter((log) => hasUnappliedEntriesIn(log, segment, applied));
+    if (logs.length > 0) replicasBySegment.set(segment, new Set(logs.map(({ replicaId }) => replicaId)));
   }
-  const segments = [...whose.keys()];
+  const segments = [...replicasBySegment.keys()];
   for (const [at, segment] of segments.entries()) {
-    const wanted = whose.get(segment)!;
-    const frame = (each: GoodFrame): void => {
-      if (each.recordKind !== 'entries' || !wanted.has(each.replicaId)) return;
-      const list = found.get(each.replicaId) ?? [];
-      found.set(each.replicaId, list);
-      keepLive(each, segment, index.log(each.replicaId), applied.get(each.replicaId) ?? 0, list);
+    const wanted = replicasBySegment.get(segment)!;
+    const frame = (validFrame: ValidFrame): void => {
+      if (validFrame.recordKind !== 'entries' || !wanted.has(validFrame.replicaId)) return;
+      const list = found.get(validFrame.replicaId) ?? [];
+      found.set(validFrame.replicaId, list);
+      collectLiveEntries(
+        validFrame,
+        segment,
+        index.getOrCreateLog(validFrame.replicaId),
+        applied.get(validFrame.replicaId) ?? 0,
+        list,
+      );
     };
-    await reader.scan(segment, false, { frame, damage: () => {} }, segments[at + 1]);
+    await reader.scan(segment, false, { frame, corruption: () => {} }, segments[at + 1]);
   }
   for (const list of found.values()) list.sort((a, b) => a.index - b.index);
   return found;
 }
 
-function wants(log: ReplicaLog, segment: number, applied: ReadonlyMap<ReplicaId, number>): boolean {
-  if (log.tombstone !== undefined || log.damaged !== undefined) return false;
+function hasUnappliedEntriesIn(
+  log: ReplicaLog,
+  segment: number,
+  applied: ReadonlyMap<ReplicaId, number>,
+): boolean {
+  if (log.tombstone !== undefined || log.corruptionReason !== undefined) return false;
   const from = applied.get(log.replicaId) ?? 0;
   return log.regions.some((region) => region.segment === segment && region.last > from);
 }
 
-function keepLive(
-  frame: GoodFrame,
+function collectLiveEntries(
+  frame: ValidFrame,
   segment: number,
   log: ReplicaLog,
   applied: number,

@@ -7,8 +7,8 @@
 
 import type { Files } from '../files.js';
 import type { BinlogIndex, SegmentInfo } from './binlog-index.js';
-import { type Damage, segmentPath } from './segment.js';
-import { dropCatalogue } from './segment-index.js';
+import { type Corruption, segmentPath } from './segment.js';
+import { dropSegmentIndex } from './segment-index.js';
 import { SegmentReader } from './segment-reader.js';
 
 export async function scrubSegments(
@@ -17,25 +17,28 @@ export async function scrubSegments(
   pause: () => Promise<void>,
 ): Promise<number> {
   const reader = new SegmentReader(files, pause);
-  const unread = new Set(index.unread.splice(0));
-  for (const info of index.segments.filter(({ segment }) => unread.has(segment))) {
-    const isThere = (): boolean => index.segments.includes(info);
-    if (!isThere()) continue;
-    const offset = await damageIn(reader, info).catch((why) => {
-      if (isThere()) throw why;
+  const unverified = new Set(index.unverifiedSegments.splice(0));
+  for (const info of index.segments.filter(({ segment }) => unverified.has(segment))) {
+    const stillExists = (): boolean => index.segments.includes(info);
+    if (!stillExists()) continue;
+    const offset = await findCorruption(reader, info).catch((error) => {
+      if (stillExists()) throw error;
       return undefined;
     });
-    if (offset === undefined || !isThere()) continue; // It may have been purged while it was read.
-    await dropCatalogue(files, index, info.segment);
+    if (offset === undefined || !stillExists()) continue; // It may have been purged while it was read.
+    await dropSegmentIndex(files, index, info.segment);
     throw new Error(`binlog: damage in ${segmentPath(info.segment)} at ${offset}`);
   }
-  return unread.size;
+  return unverified.size;
 }
 
 /** Offset of the damage; undefined: there is none. Zeros in place of the last frames look like the end of the file, but the segment's length shows them. */
-async function damageIn(reader: SegmentReader, { segment, bytes }: SegmentInfo): Promise<number | undefined> {
+async function findCorruption(
+  reader: SegmentReader,
+  { segment, bytes }: SegmentInfo,
+): Promise<number | undefined> {
   const offsets: number[] = [];
-  const damage = ({ offset }: Damage): void => void offsets.push(offset);
-  const { endBytes } = await reader.scan(segment, false, { frame: () => {}, damage }, undefined);
+  const corruption = ({ offset }: Corruption): void => void offsets.push(offset);
+  const { endBytes } = await reader.scan(segment, false, { frame: () => {}, corruption }, undefined);
   return offsets[0] ?? (endBytes === bytes ? undefined : endBytes);
 }

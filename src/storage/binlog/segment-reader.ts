@@ -10,50 +10,50 @@ import type { Files } from '../files.js';
 import type { BinlogOptions } from './binlog.js';
 import { endOfFrames } from './record.js';
 import {
-  BINLOG_FOLDER,
+  BINLOG_DIRECTORY,
   decodeSegmentHeader,
-  goodFrames,
+  parseSegmentName,
   SEGMENT_HEADER_BYTES,
   type SegmentHeader,
   type SegmentScan,
   type SegmentVisitor,
   scanSegment,
-  segmentOfName,
   segmentPath,
+  visitValidFrames,
 } from './segment.js';
 
-export type NextTurn = NonNullable<BinlogOptions['nextTurn']>;
+export type YieldToEventLoop = NonNullable<BinlogOptions['yieldToEventLoop']>;
 
 /** Looked at between two turns of the event loop: some 10 ms. */
-const PIECE_BYTES = 4 * 1024 * 1024;
+const CHUNK_BYTES = 4 * 1024 * 1024;
 
-export async function segmentsIn(files: Files): Promise<number[]> {
-  return segmentsOf(await files.list(BINLOG_FOLDER));
+export async function listSegments(files: Files): Promise<number[]> {
+  return parseSegmentNumbers(await files.list(BINLOG_DIRECTORY));
 }
 
-export function segmentsOf(names: readonly string[]): number[] {
-  return names.flatMap((name) => segmentOfName(name) ?? []).sort((a, b) => a - b);
+export function parseSegmentNumbers(names: readonly string[]): number[] {
+  return names.flatMap((name) => parseSegmentName(name) ?? []).sort((a, b) => a - b);
 }
 
-interface Piece {
+interface Chunk {
   readonly segment: number;
   readonly base: number;
   readonly reading: Promise<Buffer>;
 }
 
 export class SegmentReader {
-  private readonly rooms = [Buffer.alloc(0), Buffer.alloc(0)];
-  private room = 0;
-  private ahead: Piece | undefined;
+  private readonly buffers = [Buffer.alloc(0), Buffer.alloc(0)];
+  private bufferIndex = 0;
+  private prefetched: Chunk | undefined;
 
   constructor(
     private readonly files: Files,
-    private readonly nextTurn: NextTurn,
+    private readonly yieldToEventLoop: YieldToEventLoop,
   ) {}
 
   /** undefined: torn or rotten. It may be asked for before its segment is scanned. */
-  async header(segment: number): Promise<SegmentHeader | undefined> {
-    return decodeSegmentHeader(await this.piece(segment, 0), segment);
+  async readHeader(segment: number): Promise<SegmentHeader | undefined> {
+    return decodeSegmentHeader(await this.readChunk(segment, 0), segment);
   }
 
   /** As scanSegment of the whole file. `following` comes next: its first piece is read beside the last one of this. */
@@ -61,52 +61,54 @@ export class SegmentReader {
     segment: number,
     isLast: boolean,
     visitor: SegmentVisitor,
-    following: number | undefined,
+    nextSegment: number | undefined,
   ): Promise<SegmentScan> {
-    if ((await this.header(segment)) === undefined) return this.scanRest(segment, isLast, visitor, 0);
+    if ((await this.readHeader(segment)) === undefined)
+      return this.scanRemainder(segment, isLast, visitor, 0);
     for (let base = 0, from = SEGMENT_HEADER_BYTES; ; base = from) {
-      const bytes = await this.piece(segment, base);
-      const isEnd = bytes.length < PIECE_BYTES;
+      const bytes = await this.readChunk(segment, base);
+      const isEnd = bytes.length < CHUNK_BYTES;
       const next = base + endOfFrames(bytes, from - base);
       if (!isEnd) this.readAhead(segment, next);
-      else if (following !== undefined) this.readAhead(following, 0);
-      const end = goodFrames(bytes, base, from, segment, visitor);
+      else if (nextSegment !== undefined) this.readAhead(nextSegment, 0);
+      const end = visitValidFrames(bytes, base, from, segment, visitor);
       if (isEnd) return scanSegment(bytes.subarray(end - base), segment, isLast, visitor, end);
-      if (end === from || end !== next) return this.scanRest(segment, isLast, visitor, end);
+      if (end === from || end !== next) return this.scanRemainder(segment, isLast, visitor, end);
       from = end;
-      await this.nextTurn();
+      await this.yieldToEventLoop();
     }
   }
 
-  private async scanRest(
+  private async scanRemainder(
     segment: number,
     isLast: boolean,
     visitor: SegmentVisitor,
     from: number,
   ): Promise<SegmentScan> {
-    const bytes = (await this.files.readWhole(segmentPath(segment))) ?? Buffer.alloc(0);
+    const bytes = (await this.files.readFile(segmentPath(segment))) ?? Buffer.alloc(0);
     return scanSegment(bytes.subarray(from), segment, isLast, visitor, from);
   }
 
   /** Good until the piece after the next one is asked for. */
-  private async piece(segment: number, base: number): Promise<Buffer> {
-    if (this.ahead?.segment !== segment || this.ahead.base !== base) {
+  private async readChunk(segment: number, base: number): Promise<Buffer> {
+    if (this.prefetched?.segment !== segment || this.prefetched.base !== base) {
       // Its room is the next one's.
-      await this.ahead?.reading.catch(() => {});
+      await this.prefetched?.reading.catch(() => {});
       this.readAhead(segment, base);
     }
-    return this.ahead!.reading;
+    return this.prefetched!.reading;
   }
 
   private readAhead(segment: number, base: number): void {
-    this.room = 1 - this.room;
-    const { room } = this;
-    const reading = this.files.read(segmentPath(segment), base, PIECE_BYTES, (lengthBytes) => {
-      if (this.rooms[room]!.length < lengthBytes) this.rooms[room] = Buffer.allocUnsafeSlow(lengthBytes);
-      return this.rooms[room]!;
+    this.bufferIndex = 1 - this.bufferIndex;
+    const { bufferIndex } = this;
+    const reading = this.files.read(segmentPath(segment), base, CHUNK_BYTES, (lengthBytes) => {
+      if (this.buffers[bufferIndex]!.length < lengthBytes)
+        this.buffers[bufferIndex] = Buffer.allocUnsafeSlow(lengthBytes);
+      return this.buffers[bufferIndex]!;
     });
     // A scan that stops early has reported its own error; this one must not end the process.
     reading.catch(() => {});
-    this.ahead = { segment, base, reading };
+    this.prefetched = { segment, base, reading };
   }
 }

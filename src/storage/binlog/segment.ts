@@ -13,9 +13,9 @@
 import { crc32c } from '@node-rs/crc32';
 import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
 import type { ReplicaId } from './binlog.js';
-import { findFrame, type GoodFrame, parseFrame } from './record.js';
+import { findFrame, parseFrame, type ValidFrame } from './record.js';
 
-export const BINLOG_FOLDER = 'binlog';
+export const BINLOG_DIRECTORY = 'binlog';
 export const SEGMENT_HEADER_BYTES = 32;
 export const SEGMENT_NUMBER_MAX = 0xffffffff;
 
@@ -31,11 +31,11 @@ export interface SegmentHeader {
 }
 
 export function segmentPath(segment: number): string {
-  return `${BINLOG_FOLDER}/${String(segment).padStart(8, '0')}.seg`;
+  return `${BINLOG_DIRECTORY}/${String(segment).padStart(8, '0')}.seg`;
 }
 
 /** undefined for a name that is no segment's. */
-export function segmentOfName(name: string): number | undefined {
+export function parseSegmentName(name: string): number | undefined {
   return /^\d{8,10}\.seg$/.test(name) ? Number.parseInt(name, 10) : undefined;
 }
 
@@ -61,7 +61,7 @@ export function decodeSegmentHeader(bytes: Buffer, segment: number): SegmentHead
   return { segment, previousEndBytes: input.u64(), lastReplicaId: input.u32() };
 }
 
-export interface Damage {
+export interface Corruption {
   readonly segment: number;
   readonly offset: number;
   /** undefined: it can't be told whose frames were here. */
@@ -77,8 +77,8 @@ export interface SegmentScan {
 
 /** Hears of frames and damage in the order of the file. */
 export interface SegmentVisitor {
-  frame(frame: GoodFrame): void;
-  damage(place: Damage): void;
+  frame(frame: ValidFrame): void;
+  corruption(corruption: Corruption): void;
 }
 
 /** A last file that has no header and no frame was being created when the process died: it was never used. */
@@ -87,7 +87,7 @@ export function isUnused(bytes: Buffer, segment: number): boolean {
 }
 
 /** The frames that follow one another from `from` on; answers where they end. `bytes` begin at `base` of the file. */
-export function goodFrames(
+export function visitValidFrames(
   bytes: Buffer,
   base: number,
   from: number,
@@ -111,7 +111,7 @@ export function scanSegment(
   base = 0,
 ): SegmentScan {
   if (base === 0 && decodeSegmentHeader(bytes, segment) === undefined)
-    visitor.damage({ segment, offset: 0, replicaId: undefined });
+    visitor.corruption({ segment, offset: 0, replicaId: undefined });
   const scanner = new SegmentScanner(bytes, segment, isLast, visitor, base);
   scanner.run(base === 0 ? SEGMENT_HEADER_BYTES : base);
   return scanner;
@@ -136,30 +136,31 @@ class SegmentScanner implements SegmentScan {
     const { bytes, base, segment, visitor } = this;
     this.endBytes = from;
     for (let position = from; position < this.fileBytes; ) {
-      const end = goodFrames(bytes, base, position, segment, visitor);
+      const end = visitValidFrames(bytes, base, position, segment, visitor);
       if (end > position) this.endBytes = end;
-      position = end === this.fileBytes || isZeros(bytes, end - base) ? this.fileBytes : this.skip(end);
+      position =
+        end === this.fileBytes || isZeros(bytes, end - base) ? this.fileBytes : this.skipInvalidBytes(end);
     }
   }
 
   /** Where to go on behind what is no good frame. */
-  private skip(position: number): number {
+  private skipInvalidBytes(position: number): number {
     const { bytes, base, fileBytes, segment, visitor } = this;
     const frame = parseFrame(bytes, position, segment, base);
     const skippable = frame.kind === 'badPayload' && frame.endOffset <= fileBytes;
     const searchFrom = skippable ? frame.endOffset : position + 1;
-    if (this.isLast && !this.laterBatchStarts(searchFrom)) {
+    if (this.isLast && !this.hasLaterBatch(searchFrom)) {
       this.tornBytes = fileBytes - this.endBytes;
       return fileBytes;
     }
-    visitor.damage({ segment, offset: position, replicaId: skippable ? frame.replicaId : undefined });
+    visitor.corruption({ segment, offset: position, replicaId: skippable ? frame.replicaId : undefined });
     if (!skippable) return findFrame(bytes, searchFrom, segment, base)?.offset ?? fileBytes;
     this.endBytes = frame.endOffset;
     return frame.endOffset;
   }
 
   /** True proves that what lies before `from` had been synced before a later batch was written. */
-  private laterBatchStarts(searchFrom: number): boolean {
+  private hasLaterBatch(searchFrom: number): boolean {
     for (let from = searchFrom; ; ) {
       const frame = findFrame(this.bytes, from, this.segment, this.base);
       if (frame === undefined) return false;

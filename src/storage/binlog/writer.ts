@@ -16,7 +16,7 @@
  */
 import { invariant } from '../../util/assert.js';
 import { pushAll } from '../../util/lists.js';
-import { DiskGauge, DiskRoom, type Space } from '../disk-space.js';
+import { DiskFullRetrier, DiskSpaceMonitor, type DiskState } from '../disk-space.js';
 import type { AppendFile, Files } from '../files.js';
 import type {
   Binlog,
@@ -26,22 +26,22 @@ import type {
   ReplicaId,
   UnsyncedAppend,
 } from './binlog.js';
-import { type BinlogIndex, checkAppend, type Place, toStore } from './binlog-index.js';
+import { type BinlogIndex, checkAppend, type FrameLocation, toStoredRecord } from './binlog-index.js';
 import { BoundsWriter } from './bounds.js';
-import { entriesBytes, termRunsOfEntries } from './entry-codec.js';
-import { BinlogPurge } from './purge.js';
+import { computeTermRuns, estimateEntriesBytes } from './entry-codec.js';
+import { BinlogPurger } from './purge.js';
 import { BinlogReader } from './reader.js';
 import { BatchEncoder, FRAME_HEADER_BYTES, type StoredRecord } from './record.js';
 import {
-  BINLOG_FOLDER,
+  BINLOG_DIRECTORY,
   encodeSegmentHeader,
+  parseSegmentName,
   SEGMENT_NUMBER_MAX,
   type SegmentHeader,
   scanSegment,
-  segmentOfName,
   segmentPath,
 } from './segment.js';
-import { writeCatalogue } from './segment-index.js';
+import { writeSegmentIndex } from './segment-index.js';
 
 /** Largest batch, so that a sync never waits for a flood of later records. */
 const BATCH_BYTES_MAX = 4 * 1024 * 1024;
@@ -49,10 +49,10 @@ const BATCH_BYTES_MAX = 4 * 1024 * 1024;
 const LAZY_BYTES_MAX = 64 * 1024;
 /** With more than this written and not synced, the next write is synced although nobody asks. */
 const UNSYNCED_BYTES_MAX = 4 * 1024 * 1024;
-const SMALL_RECORD_BYTES = 64;
+const METADATA_RECORD_BYTES = 64;
 
 /** Records that wait to be written, and how soon they must be durable. */
-interface Pending {
+interface PendingAppend {
   /** Called when the batch is encoded. */
   readonly records: () => readonly (BinlogRecord | StoredRecord)[];
   readonly bytes: number;
@@ -66,27 +66,27 @@ interface Pending {
 const NO_CALLBACK = (): void => {};
 
 export class SegmentedBinlog implements Binlog {
-  readonly figures = { batches: 0, records: 0, entries: 0, bytes: 0 };
+  readonly stats = { batches: 0, records: 0, entries: 0, bytes: 0 };
   private readonly reader: BinlogReader;
-  private readonly purger: BinlogPurge;
+  private readonly purger: BinlogPurger;
   private readonly bounds: BoundsWriter;
-  private readonly gauge: DiskGauge;
-  private readonly room: DiskRoom;
-  private queue: Pending[] = [];
+  private readonly diskMonitor: DiskSpaceMonitor;
+  private readonly diskFullRetrier: DiskFullRetrier;
+  private queue: PendingAppend[] = [];
   /** Bytes in the queue that no caller waits for: they are written with the next urgent record, or when there are too many. */
   private lazyBytes = 0;
-  private urgent = 0;
+  private urgentCount = 0;
   private flushing: Promise<void> | undefined;
   /** The place up to which all is written. */
   private writtenSegment = 0;
   private writtenBytes = 0;
   /** Records that are written and not synced, the oldest first. */
-  private unsynced: Pending[] = [];
+  private unsynced: PendingAppend[] = [];
   private unsyncedBytes = 0;
   /** The first failure. It is final. */
-  private stopped: Error | undefined;
+  private fatalError: Error | undefined;
   private closed = false;
-  private catalogues: Promise<void> = Promise.resolve();
+  private segmentIndexWrites: Promise<void> = Promise.resolve();
 
   constructor(
     private readonly files: Files,
@@ -95,17 +95,17 @@ export class SegmentedBinlog implements Binlog {
     /** The last segment, opened at its end; undefined in a new log. */
     private file: AppendFile | undefined,
   ) {
-    this.gauge = new DiskGauge(files, options.freeBytesMin);
-    this.room = new DiskRoom(this.gauge);
-    this.reader = new BinlogReader(files, index, (place) => this.written(place));
+    this.diskMonitor = new DiskSpaceMonitor(files, options.freeBytesMin);
+    this.diskFullRetrier = new DiskFullRetrier(this.diskMonitor);
+    this.reader = new BinlogReader(files, index, (location) => this.waitUntilWritten(location));
     this.bounds = new BoundsWriter(files, { oldest: index.oldestSegment, newest: index.newestSegment });
-    this.purger = new BinlogPurge(files, this.bounds, options, index, this.reader, {
+    this.purger = new BinlogPurger(files, this.bounds, options, index, this.reader, {
       enqueue: (records, bytes) => this.enqueue(records, bytes, 'now'),
-      space: () => this.gauge.space,
+      diskState: () => this.diskMonitor.diskState,
     });
     this.writtenSegment = this.current?.segment ?? 0;
     this.writtenBytes = file?.lengthBytes ?? 0;
-    void this.gauge.sample();
+    void this.diskMonitor.sample();
   }
 
   get sizeBytes(): number {
@@ -116,27 +116,27 @@ export class SegmentedBinlog implements Binlog {
     return this.index.lastReplicaId;
   }
 
-  get space(): Space {
-    return this.gauge.space;
+  get diskState(): DiskState {
+    return this.diskMonitor.diskState;
   }
 
   get sampleAfterMs(): number {
-    return this.gauge.sampleAfterMs;
+    return this.diskMonitor.sampleAfterMs;
   }
 
   append(records: readonly BinlogRecord[], options: { readonly lazy?: boolean } = {}): Promise<void> {
-    this.noteBirths(records);
-    return this.enqueue(() => records, bytesOf(records), options.lazy === true ? 'none' : 'now');
+    this.reserveReplicaIds(records);
+    return this.enqueue(() => records, estimateRecordsBytes(records), options.lazy === true ? 'none' : 'now');
   }
 
   appendUnsynced(records: readonly BinlogRecord[]): UnsyncedAppend {
-    this.noteBirths(records);
+    this.reserveReplicaIds(records);
     let durable = Promise.resolve();
-    const written = new Promise<void>((resolve, reject) => {
-      durable = this.enqueue(() => records, bytesOf(records), 'later', resolve);
+    const waitUntilWritten = new Promise<void>((resolve, reject) => {
+      durable = this.enqueue(() => records, estimateRecordsBytes(records), 'later', resolve);
       durable.catch(reject);
     });
-    return { written, durable };
+    return { written: waitUntilWritten, durable };
   }
 
   sync(): Promise<void> {
@@ -152,9 +152,9 @@ export class SegmentedBinlog implements Binlog {
     if (log !== undefined) log.releasedIndex = Math.max(log.releasedIndex, Math.min(index, log.lastIndex));
   }
 
-  async sampleSpace(): Promise<Space> {
-    await this.room.sample();
-    return this.gauge.space;
+  async sampleDiskState(): Promise<DiskState> {
+    await this.diskFullRetrier.sample();
+    return this.diskMonitor.diskState;
   }
 
   purge(): Promise<void> {
@@ -162,24 +162,24 @@ export class SegmentedBinlog implements Binlog {
   }
 
   stopWaiting(): void {
-    this.room.close();
+    this.diskFullRetrier.close();
   }
 
   async close(): Promise<void> {
     this.stopWaiting();
     await this.purger.settled();
-    this.urgent = this.queue.length;
-    if (this.urgent > 0) this.wake();
+    this.urgentCount = this.queue.length;
+    if (this.urgentCount > 0) this.scheduleFlush();
     this.closed = true;
     await this.flushing;
-    await this.catalogues; // Or who opens the log next meets a half-written one.
-    if (this.file !== undefined && this.stopped === undefined) await this.syncUnsynced(this.file);
+    await this.segmentIndexWrites; // Or who opens the log next meets a half-written one.
+    if (this.file !== undefined && this.fatalError === undefined) await this.syncUnsynced(this.file);
     await this.file?.close();
     this.file = undefined;
   }
 
   /** Reserves the ids of new replicas at once: two that are created in one turn must not get the same. */
-  private noteBirths(records: readonly BinlogRecord[]): void {
+  private reserveReplicaIds(records: readonly BinlogRecord[]): void {
     for (const { kind, replicaId } of records) {
       if (kind !== 'birth') continue;
       const { lastReplicaId } = this.index;
@@ -194,35 +194,35 @@ export class SegmentedBinlog implements Binlog {
   }
 
   private enqueue(
-    records: Pending['records'],
+    records: PendingAppend['records'],
     bytes: number,
-    sync: Pending['sync'],
-    written = NO_CALLBACK,
+    sync: PendingAppend['sync'],
+    waitUntilWritten = NO_CALLBACK,
   ): Promise<void> {
-    if (this.stopped !== undefined) return Promise.reject(this.stopped);
+    if (this.fatalError !== undefined) return Promise.reject(this.fatalError);
     if (this.closed) return Promise.reject(new Error('binlog: closed'));
     const promise = new Promise<void>((resolve, reject) => {
-      this.queue.push({ records, bytes, sync, written, resolve, reject });
+      this.queue.push({ records, bytes, sync, written: waitUntilWritten, resolve, reject });
     });
     const lazy = sync === 'none';
     if (lazy) this.lazyBytes += bytes;
     if (!lazy || this.lazyBytes > LAZY_BYTES_MAX) {
-      this.urgent = this.queue.length;
-      this.wake();
+      this.urgentCount = this.queue.length;
+      this.scheduleFlush();
     }
     return promise;
   }
 
-  private wake(): void {
+  private scheduleFlush(): void {
     this.flushing ??= this.flush();
   }
 
   /** Writes batches until no caller waits for any more. */
   private async flush(): Promise<void> {
     await undefined; // What is appended in this turn of the event loop still joins the first batch.
-    let batch: readonly Pending[] = [];
+    let batch: readonly PendingAppend[] = [];
     try {
-      while (this.urgent > 0) {
+      while (this.urgentCount > 0) {
         batch = this.takeBatch();
         await this.writeBatch(batch);
       }
@@ -233,43 +233,48 @@ export class SegmentedBinlog implements Binlog {
     }
   }
 
-  private takeBatch(): readonly Pending[] {
+  private takeBatch(): readonly PendingAppend[] {
     let count = 0;
     for (let bytes = 0; count < this.queue.length && bytes < BATCH_BYTES_MAX; count++) {
       bytes += this.queue[count]!.bytes;
     }
     const batch = this.queue.splice(0, count);
-    this.urgent = Math.max(0, Math.min(this.urgent - count, this.queue.length));
+    this.urgentCount = Math.max(0, Math.min(this.urgentCount - count, this.queue.length));
     if (this.queue.length === 0) this.lazyBytes = 0;
     return batch;
   }
 
-  private async writeBatch(batch: readonly Pending[]): Promise<void> {
-    const file = await this.writable();
+  private async writeBatch(batch: readonly PendingAppend[]): Promise<void> {
+    const file = await this.ensureActiveSegment();
     const current = this.current!;
     const bytes = this.encode(batch, current.segment, file.lengthBytes);
     const syncLater = maySyncLater(batch) && this.unsyncedBytes + bytes.length <= UNSYNCED_BYTES_MAX;
     pushAll(this.unsynced, batch);
     this.unsyncedBytes += bytes.length;
-    if (bytes.length > 0) await this.appendWhole(file, current.segment, bytes, syncLater);
+    if (bytes.length > 0) await this.appendAtomically(file, current.segment, bytes, syncLater);
     current.bytes = file.lengthBytes;
     this.writtenSegment = current.segment;
     this.writtenBytes = file.lengthBytes;
     for (const pending of batch) pending.written();
     if (!syncLater) await this.syncUnsynced(file);
     if (bytes.length === 0) return;
-    this.figures.batches += 1;
-    this.figures.bytes += bytes.length;
-    this.gauge.wrote(bytes.length);
+    this.stats.batches += 1;
+    this.stats.bytes += bytes.length;
+    this.diskMonitor.recordWrite(bytes.length);
   }
 
   /** All or nothing. The index holds the records' places already, so they must come to stand there and nowhere else. */
-  private appendWhole(file: AppendFile, segment: number, bytes: Buffer, syncLater: boolean): Promise<void> {
+  private appendAtomically(
+    file: AppendFile,
+    segment: number,
+    bytes: Buffer,
+    syncLater: boolean,
+  ): Promise<void> {
     const { lengthBytes } = file;
-    return this.room.write(
+    return this.diskFullRetrier.write(
       bytes.length,
       () => file.append([bytes], { syncLater }),
-      () => cutBack(this.files, file, segment, lengthBytes),
+      () => truncatePartialWrite(this.files, file, segment, lengthBytes),
     );
   }
 
@@ -280,31 +285,31 @@ export class SegmentedBinlog implements Binlog {
   }
 
   /** Records take effect one after the other: what a record means may depend on the one before it. */
-  private encode(batch: readonly Pending[], segment: number, base: number): Buffer {
+  private encode(batch: readonly PendingAppend[], segment: number, base: number): Buffer {
     const bytesHint = batch.reduce((sum, pending) => sum + pending.bytes, 0);
     const encoder = new BatchEncoder(bytesHint, this.unsyncedBytes === 0);
     for (const pending of batch) {
       for (const appended of pending.records()) {
-        const record = toStore(this.index, appended);
+        const record = toStoredRecord(this.index, appended);
         if (!record.copied) checkAppend(this.index, record);
         const { start, end } = encoder.add(record);
-        this.takeEffect(record, { segment, offset: base + start, endOffset: base + end });
+        this.applyToIndex(record, { segment, offset: base + start, endOffset: base + end });
       }
     }
     return encoder.finish(segment);
   }
 
-  private takeEffect(record: StoredRecord, place: Place): void {
-    this.figures.records += 1;
-    if (record.kind !== 'entries') this.index.applySmall(record, place);
+  private applyToIndex(record: StoredRecord, location: FrameLocation): void {
+    this.stats.records += 1;
+    if (record.kind !== 'entries') this.index.applyMetadata(record, location);
     else {
-      this.figures.entries += record.entries.length;
-      const runs = termRunsOfEntries(record.entries);
-      this.index.applyEntries(record.replicaId, runs, place, record.copied === true);
+      this.stats.entries += record.entries.length;
+      const runs = computeTermRuns(record.entries);
+      this.index.applyEntries(record.replicaId, runs, location, record.copied === true);
     }
   }
 
-  private async writable(): Promise<AppendFile> {
+  private async ensureActiveSegment(): Promise<AppendFile> {
     const isLast = this.current?.segment === this.index.newestSegment;
     if (this.file !== undefined && isLast && this.file.lengthBytes < this.options.segmentBytes)
       return this.file;
@@ -313,50 +318,52 @@ export class SegmentedBinlog implements Binlog {
     if (this.file !== undefined) await this.syncUnsynced(this.file);
     await this.file?.close();
     this.file = undefined;
-    const file = await this.room.write(
-      SMALL_RECORD_BYTES,
+    const file = await this.diskFullRetrier.write(
+      METADATA_RECORD_BYTES,
       () => {
         const previousEndBytes = this.current?.bytes ?? 0;
         const { lastReplicaId } = this.index;
-        return beginSegment(this.files, { segment, previousEndBytes, lastReplicaId }, this.bounds);
+        return createSegment(this.files, { segment, previousEndBytes, lastReplicaId }, this.bounds);
       },
       () => abandonSegment(this.files, segment),
     );
     this.index.newestSegment = segment;
     this.index.segments.push({ segment, bytes: file.lengthBytes });
-    const written = writeCatalogue(this.files, this.options, this.index).catch((why) => this.fail([], why));
-    this.catalogues = this.catalogues.then(() => written);
+    const indexWrite = writeSegmentIndex(this.files, this.options, this.index).catch((error) =>
+      this.fail([], error),
+    );
+    this.segmentIndexWrites = this.segmentIndexWrites.then(() => indexWrite);
     this.file = file;
     return file;
   }
 
   /** Entries are in the index from the moment their batch is encoded; a reader waits until they can be read. */
-  private async written(place: Place): Promise<void> {
+  private async waitUntilWritten(location: FrameLocation): Promise<void> {
     const isWritten = (): boolean =>
-      place.segment < this.writtenSegment ||
-      (place.segment === this.writtenSegment && place.endOffset <= this.writtenBytes);
+      location.segment < this.writtenSegment ||
+      (location.segment === this.writtenSegment && location.endOffset <= this.writtenBytes);
     while (!isWritten() && this.flushing !== undefined) await this.flushing;
-    if (!isWritten()) throw this.stopped ?? new Error('binlog: entries that were never written');
+    if (!isWritten()) throw this.fatalError ?? new Error('binlog: entries that were never written');
   }
 
-  private fail(batch: readonly Pending[], error: unknown): void {
+  private fail(batch: readonly PendingAppend[], error: unknown): void {
     const cause = error instanceof Error ? error : new Error(String(error));
-    this.stopped = cause;
+    this.fatalError = cause;
     const waiting = new Set([...this.unsynced.splice(0), ...batch, ...this.queue.splice(0)]);
-    this.urgent = 0;
+    this.urgentCount = 0;
     for (const pending of waiting) pending.reject(cause);
   }
 }
 
 /** True if some write may be synced later and none must be synced now. */
-function maySyncLater(batch: readonly Pending[]): boolean {
+function maySyncLater(batch: readonly PendingAppend[]): boolean {
   return batch.some(({ sync }) => sync === 'later') && batch.every(({ sync }) => sync !== 'now');
 }
 
-function bytesOf(records: readonly BinlogRecord[]): number {
+function estimateRecordsBytes(records: readonly BinlogRecord[]): number {
   let bytes = 0;
   for (const record of records) {
-    const payload = record.kind === 'entries' ? entriesBytes(record.entries) : SMALL_RECORD_BYTES;
+    const payload = record.kind === 'entries' ? estimateEntriesBytes(record.entries) : METADATA_RECORD_BYTES;
     bytes += FRAME_HEADER_BYTES + payload;
   }
   return bytes;
@@ -365,26 +372,26 @@ function bytesOf(records: readonly BinlogRecord[]): number {
 // How a segment begins: its file, its header and its name are durable, and so are the bounds that name it as the newest, before a
 // batch goes there. One that found no room half-way is taken away again, and begun once more under the same number.
 
-async function beginSegment(files: Files, header: SegmentHeader, bounds: BoundsWriter): Promise<AppendFile> {
+async function createSegment(files: Files, header: SegmentHeader, bounds: BoundsWriter): Promise<AppendFile> {
   const { segment } = header;
   const file = await files.create(segmentPath(segment));
   try {
     await file.append([encodeSegmentHeader(header)]);
     await file.sync();
-    await files.syncFolder(BINLOG_FOLDER);
-    await bounds.change({ newest: segment });
-  } catch (why) {
+    await files.syncDirectory(BINLOG_DIRECTORY);
+    await bounds.update({ newest: segment });
+  } catch (error) {
     await file.close();
-    throw why;
+    throw error;
   }
   return file;
 }
 
 /** Removes a segment that was begun and has not got as far as its first frame. */
 async function abandonSegment(files: Files, segment: number): Promise<void> {
-  const names = await files.list(BINLOG_FOLDER);
-  if (names.some((name) => segmentOfName(name) === segment)) await files.remove(segmentPath(segment));
-  await files.syncFolder(BINLOG_FOLDER);
+  const names = await files.list(BINLOG_DIRECTORY);
+  if (names.some((name) => parseSegmentName(name) === segment)) await files.remove(segmentPath(segment));
+  await files.syncDirectory(BINLOG_DIRECTORY);
 }
 
 // Removes the remains of a write that found the disk full, before the write is tried again.
@@ -392,11 +399,16 @@ async function abandonSegment(files: Files, segment: number): Promise<void> {
 // This needs no space and is synced. A failure is final: the end of the log is unknown then.
 
 /** Cuts a segment back to where its last good frame ends, and reads it whole to see that it does end there. */
-async function cutBack(files: Files, file: AppendFile, segment: number, lengthBytes: number): Promise<void> {
+async function truncatePartialWrite(
+  files: Files,
+  file: AppendFile,
+  segment: number,
+  lengthBytes: number,
+): Promise<void> {
   await file.truncate(lengthBytes);
   await file.sync();
-  const bytes = (await files.readWhole(segmentPath(segment))) ?? Buffer.alloc(0);
-  const found = scanSegment(bytes, segment, true, { frame: () => {}, damage: () => {} });
+  const bytes = (await files.readFile(segmentPath(segment))) ?? Buffer.alloc(0);
+  const found = scanSegment(bytes, segment, true, { frame: () => {}, corruption: () => {} });
   invariant(
     file.lengthBytes === lengthBytes && bytes.length === lengthBytes && found.endBytes === lengthBytes,
     'a segment that was cut back does not end at its last good frame',

@@ -9,7 +9,7 @@
  */
 import { crc32c } from '@node-rs/crc32';
 import { u32 } from '../../util/bytes.js';
-import { DamageError } from '../corruption.js';
+import { CorruptionError } from '../corruption.js';
 import type {
   Engine,
   EngineBatch,
@@ -20,74 +20,79 @@ import type {
   WriteOptions,
 } from './engine.js';
 
-const SEAL_BYTES = 4;
+const CHECKSUM_BYTES = 4;
 /** Version of the rows' format (docs/key-layout.md). Rows of version 1 had no checksum. */
 export const ROWS_VERSION = 2;
 /** The same, but that states may have rows under other states' ids (slot/engine/range-mapped-engine.ts): earlier programs would miss them. */
-const PARTED_ROWS_VERSION = 3;
+const RANGE_MAPPED_ROWS_VERSION = 3;
 /** In the node's own area of the keys, which this layer knows nothing else of. */
 const VERSION_KEY = Buffer.from([0, 0, 0, 0, 0xff, 0, 0, 0, 0]);
 /** With the first of such rows. */
-export const PARTED_ROWS: EngineWrite = { kind: 'put', key: VERSION_KEY, value: u32(PARTED_ROWS_VERSION) };
+export const RANGE_MAPPED_VERSION_ROW: EngineWrite = {
+  kind: 'put',
+  key: VERSION_KEY,
+  value: u32(RANGE_MAPPED_ROWS_VERSION),
+};
 
 /** Rejects with what the operator must know when the rows are not of this program's version. */
-export async function sealEngine(engine: Engine): Promise<Engine> {
-  const rowsEngine = sealedRows(engine);
-  const stored = await rowsEngine.get(VERSION_KEY);
+export async function openChecksumEngine(engine: Engine): Promise<Engine> {
+  const checksumEngine = withChecksums(engine);
+  const stored = await checksumEngine.get(VERSION_KEY);
   if (stored !== undefined) {
     const version = stored.readUInt32BE();
-    if (version !== ROWS_VERSION && version !== PARTED_ROWS_VERSION) throw otherVersion(version);
-    return rowsEngine;
+    if (version !== ROWS_VERSION && version !== RANGE_MAPPED_ROWS_VERSION)
+      throw unsupportedVersionError(version);
+    return checksumEngine;
   }
   const rows = engine.iterate({ from: Buffer.from([0]), to: Buffer.alloc(6, 0xff) });
   const [first] = await rows.next(1);
   await rows.close();
-  if (first !== undefined) throw otherVersion(1);
-  await rowsEngine.write([{ kind: 'put', key: VERSION_KEY, value: u32(ROWS_VERSION) }], { sync: true });
-  return rowsEngine;
+  if (first !== undefined) throw unsupportedVersionError(1);
+  await checksumEngine.write([{ kind: 'put', key: VERSION_KEY, value: u32(ROWS_VERSION) }], { sync: true });
+  return checksumEngine;
 }
 
 /** Whatever version they are of. */
-export function sealedRows(engine: Engine): Engine {
-  return new SealedEngine(engine);
+export function withChecksums(engine: Engine): Engine {
+  return new ChecksumEngine(engine);
 }
 
-function otherVersion(found: number): Error {
-  const whose = found > PARTED_ROWS_VERSION ? 'a newer version of Talus' : 'an older version of Talus';
+function unsupportedVersionError(found: number): Error {
+  const writer = found > RANGE_MAPPED_ROWS_VERSION ? 'a newer version of Talus' : 'an older version of Talus';
   return new Error(
-    `the engine's rows are of format ${found}, this program reads ${ROWS_VERSION} and ${PARTED_ROWS_VERSION}: ${whose} wrote them`,
+    `the engine's rows are of format ${found}, this program reads ${ROWS_VERSION} and ${RANGE_MAPPED_ROWS_VERSION}: ${writer} wrote them`,
   );
 }
 
-class SealedEngine implements Engine {
+class ChecksumEngine implements Engine {
   constructor(private readonly engine: Engine) {}
 
   async get(key: Buffer): Promise<Buffer | undefined> {
-    const sealed = await this.engine.get(key);
-    return sealed && opened(key, sealed);
+    const stored = await this.engine.get(key);
+    return stored && verifyChecksum(key, stored);
   }
 
   async getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]> {
     const rows = await this.engine.getMany(keys);
-    return rows.map((sealed, i) => sealed && opened(keys[i]!, sealed));
+    return rows.map((stored, i) => stored && verifyChecksum(keys[i]!, stored));
   }
 
   write(batch: EngineBatch, options: WriteOptions): Promise<void> {
-    return this.engine.write(new SealedBatch(batch), options);
+    return this.engine.write(new ChecksumBatch(batch), options);
   }
 
   iterate(range: EngineRange): EngineIterator {
     const rows = this.engine.iterate(range);
-    const value = range.keysOnly ? () => NOTHING : opened;
+    const value = range.keysOnly ? () => EMPTY_BUFFER : verifyChecksum;
     return {
       next: async (count) =>
-        (await rows.next(count)).map(([key, sealed]) => [key, value(key, sealed)] as const),
+        (await rows.next(count)).map(([key, stored]) => [key, value(key, stored)] as const),
       close: () => rows.close(),
     };
   }
 
-  async sizeOf(range: EngineRange): Promise<number> {
-    return (await this.engine.sizeOf?.(range)) ?? 0;
+  async approximateSize(range: EngineRange): Promise<number> {
+    return (await this.engine.approximateSize?.(range)) ?? 0;
   }
 
   async reclaimSpace(scope: ReclaimScope): Promise<boolean> {
@@ -103,40 +108,42 @@ class SealedEngine implements Engine {
   }
 }
 
-const NOTHING = Buffer.alloc(0);
+const EMPTY_BUFFER = Buffer.alloc(0);
 
 /** FNV-1a: no two keys that differ in one byte share it. Keys are short, and a second native call would cost more than this. */
-function hashOf(key: Buffer): number {
+function hashKey(key: Buffer): number {
   let hash = 0x811c9dc5;
   for (let i = 0; i < key.length; i++) hash = Math.imul(hash ^ key[i]!, 0x01000193);
   return hash >>> 0;
 }
 
 /** Each row is sealed when it is walked over: all of a large batch in one stretch would hold up the event loop. */
-class SealedBatch implements EngineBatch {
-  constructor(private readonly bare: EngineBatch) {}
+class ChecksumBatch implements EngineBatch {
+  constructor(private readonly batch: EngineBatch) {}
 
   *[Symbol.iterator](): Iterator<EngineWrite> {
-    for (const write of this.bare) {
+    for (const write of this.batch) {
       if (write.kind === 'delete') yield write;
-      else yield { kind: 'put', key: write.key, value: sealed(write.key, write.value) };
+      else yield { kind: 'put', key: write.key, value: appendChecksum(write.key, write.value) };
     }
   }
 }
 
-function sealed(key: Buffer, value: Buffer): Buffer {
-  const bytes = Buffer.allocUnsafe(value.length + SEAL_BYTES);
+function appendChecksum(key: Buffer, value: Buffer): Buffer {
+  const bytes = Buffer.allocUnsafe(value.length + CHECKSUM_BYTES);
   value.copy(bytes);
-  bytes.writeUInt32BE(crc32c(value, hashOf(key)), value.length);
+  bytes.writeUInt32BE(crc32c(value, hashKey(key)), value.length);
   return bytes;
 }
 
 /** The value of a row as the engine below holds it; it aliases the sealed one. Throws a DamageError where the seal does not hold. */
-export function opened(key: Buffer, sealed: Buffer): Buffer {
-  const value = sealed.subarray(0, Math.max(0, sealed.length - SEAL_BYTES));
-  const holds =
-    sealed.length >= SEAL_BYTES && crc32c(value, hashOf(key)) === sealed.readUInt32BE(value.length);
-  if (!holds)
-    throw new DamageError(`engine: the row ${key.subarray(0, 64).toString('hex')} is not as it was written`);
+export function verifyChecksum(key: Buffer, stored: Buffer): Buffer {
+  const value = stored.subarray(0, Math.max(0, stored.length - CHECKSUM_BYTES));
+  const isValid =
+    stored.length >= CHECKSUM_BYTES && crc32c(value, hashKey(key)) === stored.readUInt32BE(value.length);
+  if (!isValid)
+    throw new CorruptionError(
+      `engine: the row ${key.subarray(0, 64).toString('hex')} is not as it was written`,
+    );
   return value;
 }

@@ -21,7 +21,7 @@ export interface Engine {
   write(batch: EngineBatch, options: WriteOptions): Promise<void>;
   iterate(range: EngineRange): EngineIterator;
   /** Bytes that the range takes, about; what was written lately may be missing. */
-  readonly sizeOf?: (range: EngineRange) => Promise<number>;
+  readonly approximateSize?: (range: EngineRange) => Promise<number>;
   /** Compacts one slice of the ranges where rows were deleted, which returns their disk space. Resolves with false if there is nothing to do. */
   readonly reclaimSpace?: (scope: ReclaimScope) => Promise<boolean>;
   /** The process stops: writes that wait for room, now and later, are rejected with DiskFull. */

@@ -11,31 +11,32 @@
  */
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { DamageError } from '../corruption.js';
-import { batchNumbers, checkTable, scanLevelLog } from './level-format.js';
+import { CorruptionError } from '../corruption.js';
+import { checkTable, readBatchHeader, scanLevelLog } from './level-format.js';
 import { type Manifest, readManifest } from './level-manifest.js';
 
 /**
  * Throws DamageError with the file and what is wrong with it; answers the tables in use. Others are what a crash or a stop left of a compaction:
  * unfinished maybe, and LevelDB removes them, or writes new ones in their place.
  */
-export async function checkLevelFolder(
+export async function checkLevelDirectory(
   path: string,
   options: { readonly tables: boolean },
 ): Promise<readonly string[]> {
-  return (await inspectLevelFolder(path, options)).tables;
+  return (await inspectLevelDirectory(path, options)).tables;
 }
 
-/** Like `checkLevelFolder`, and also returns the manifest, which a new database does not have. */
-export async function inspectLevelFolder(
+/** Like `checkLevelDirectory`, and also returns the manifest, which a new database does not have. */
+export async function inspectLevelDirectory(
   path: string,
   options: { readonly tables: boolean },
 ): Promise<{ readonly tables: readonly string[]; readonly manifest?: Manifest }> {
-  const names = await namesIn(path);
+  const names = await listFileNames(path);
   if (!names.includes('CURRENT')) {
     // Before the first CURRENT nothing was ever stored.
-    const used = names.find((name) => isTable(name) || logNumberOf(name) !== undefined);
-    if (used !== undefined) throw new DamageError(`${join(path, 'CURRENT')} is missing, ${used} is there`);
+    const dataFile = names.find((name) => isTableFile(name) || parseLogNumber(name) !== undefined);
+    if (dataFile !== undefined)
+      throw new CorruptionError(`${join(path, 'CURRENT')} is missing, ${dataFile} is there`);
     return { tables: [] };
   }
   const manifest = await readManifest(path);
@@ -48,22 +49,23 @@ export async function inspectLevelFolder(
 /** Size of all tables together. */
 export async function tableBytes(path: string): Promise<number> {
   let bytes = 0;
-  for (const name of tablesIn(await namesIn(path))) bytes += (await sizeOf(join(path, name))) ?? 0;
+  for (const name of filterTableFiles(await listFileNames(path)))
+    bytes += (await fileSize(join(path, name))) ?? 0;
   return bytes;
 }
 
-export function tablesIn(names: readonly string[]): readonly string[] {
-  return names.filter(isTable);
+export function filterTableFiles(names: readonly string[]): readonly string[] {
+  return names.filter(isTableFile);
 }
 
-export async function namesIn(path: string): Promise<readonly string[]> {
-  return (await readdir(path).catch(orMissing))?.sort() ?? [];
+export async function listFileNames(path: string): Promise<readonly string[]> {
+  return (await readdir(path).catch(ignoreMissing))?.sort() ?? [];
 }
 
 /** A table that is gone was compacted away meanwhile. */
 export async function checkTableFile(file: string): Promise<void> {
-  const bytes = await readFile(file).catch(orMissing);
-  if (bytes !== undefined) within(file, () => checkTable(bytes));
+  const bytes = await readFile(file).catch(ignoreMissing);
+  if (bytes !== undefined) withFileContext(file, () => checkTable(bytes));
 }
 
 async function checkTables(
@@ -76,56 +78,56 @@ async function checkTables(
     const stem = String(number).padStart(6, '0');
     const name = names.has(`${stem}.sst`) ? `${stem}.sst` : `${stem}.ldb`;
     const file = join(path, name);
-    const size = await sizeOf(file);
-    if (size === undefined) throw new DamageError(`${file} is missing`);
-    if (size !== bytes) throw new DamageError(`${file} has ${size} bytes instead of ${bytes}`);
+    const size = await fileSize(file);
+    if (size === undefined) throw new CorruptionError(`${file} is missing`);
+    if (size !== bytes) throw new CorruptionError(`${file} has ${size} bytes instead of ${bytes}`);
     inUse.push(name);
   }
   return inUse;
 }
 
 async function checkLogs(path: string, names: readonly string[], { logNumber }: Manifest): Promise<void> {
-  const wanted = names.filter((name) => (logNumberOf(name) ?? -1) >= logNumber);
+  const liveLogs = names.filter((name) => (parseLogNumber(name) ?? -1) >= logNumber);
   // File numbers outgrow their six digits, and then the order of the names is wrong.
-  wanted.sort((a, b) => logNumberOf(a)! - logNumberOf(b)!);
-  if (logNumber > 0 && !wanted.some((name) => logNumberOf(name) === logNumber))
-    throw new DamageError(`${join(path, `${String(logNumber).padStart(6, '0')}.log`)} is missing`);
-  let next: number | undefined;
-  for (const name of wanted) {
+  liveLogs.sort((a, b) => parseLogNumber(a)! - parseLogNumber(b)!);
+  if (logNumber > 0 && !liveLogs.some((name) => parseLogNumber(name) === logNumber))
+    throw new CorruptionError(`${join(path, `${String(logNumber).padStart(6, '0')}.log`)} is missing`);
+  let nextSequence: number | undefined;
+  for (const name of liveLogs) {
     const file = join(path, name);
-    const { records, damage } = scanLevelLog(await readFile(file));
-    if (damage.length > 0) throw new DamageError(`${file} at ${damage[0]}: a record is missing`);
+    const { records, corruption } = scanLevelLog(await readFile(file));
+    if (corruption.length > 0) throw new CorruptionError(`${file} at ${corruption[0]}: a record is missing`);
     for (const record of records) {
-      const { first, count } = within(file, () => batchNumbers(record));
-      if (next !== undefined && first !== next)
-        throw new DamageError(`${file}: write ${first} where ${next} should follow`);
-      next = first + count;
+      const { first, count } = withFileContext(file, () => readBatchHeader(record));
+      if (nextSequence !== undefined && first !== nextSequence)
+        throw new CorruptionError(`${file}: write ${first} where ${nextSequence} should follow`);
+      nextSequence = first + count;
     }
   }
 }
 
-function within<Result>(file: string, run: () => Result): Result {
+function withFileContext<Result>(file: string, run: () => Result): Result {
   try {
     return run();
-  } catch (why) {
-    throw why instanceof DamageError ? new DamageError(`${file}: ${why.message}`) : why;
+  } catch (error) {
+    throw error instanceof CorruptionError ? new CorruptionError(`${file}: ${error.message}`) : error;
   }
 }
 
-function isTable(name: string): boolean {
+function isTableFile(name: string): boolean {
   return /^\d+\.(ldb|sst)$/.test(name);
 }
 
-function logNumberOf(name: string): number | undefined {
+function parseLogNumber(name: string): number | undefined {
   return /^\d+\.log$/.test(name) ? Number.parseInt(name, 10) : undefined;
 }
 
 /** Returns the size of a file, or undefined if it does not exist. */
-export async function sizeOf(file: string): Promise<number | undefined> {
-  return (await stat(file).catch(orMissing))?.size;
+export async function fileSize(file: string): Promise<number | undefined> {
+  return (await stat(file).catch(ignoreMissing))?.size;
 }
 
-function orMissing(why: NodeJS.ErrnoException): undefined {
-  if (why.code !== 'ENOENT') throw why;
+function ignoreMissing(error: NodeJS.ErrnoException): undefined {
+  if (error.code !== 'ENOENT') throw error;
   return undefined;
 }

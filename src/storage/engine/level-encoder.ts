@@ -4,7 +4,6 @@
  */
 import { ByteWriter, u32 } from '../../util/bytes.js';
 import {
-  checksumOf,
   FIRST,
   FOOTER_BYTES,
   FULL,
@@ -13,6 +12,7 @@ import {
   LOG_BLOCK_BYTES,
   MAGIC,
   MIDDLE,
+  maskedCrc32c,
 } from './level-format.js';
 
 /** The last one: nothing is ever compacted out of it. */
@@ -21,19 +21,21 @@ export const COMPARATOR = 'leveldb.BytewiseComparator';
 const MANIFEST = 'MANIFEST-000001';
 const FIRST_TABLE = 2;
 /** An internal key ends in its write's number and kind, eight bytes: write 1, which put something. */
-const FIRST_PUT = Buffer.from([1, 1, 0, 0, 0, 0, 0, 0]);
-const NOTHING = Buffer.alloc(0);
+const INTERNAL_KEY_SUFFIX = Buffer.from([1, 1, 0, 0, 0, 0, 0, 0]);
+const EMPTY_BUFFER = Buffer.alloc(0);
 
 /** Names and contents of a database's files. `keys` must be sorted. */
-export function* levelFiles(keys: readonly Buffer[]): Iterable<readonly [name: string, content: Buffer]> {
+export function* encodeLevelDatabase(
+  keys: readonly Buffer[],
+): Iterable<readonly [name: string, content: Buffer]> {
   const edit = new ByteWriter(LOG_BLOCK_BYTES);
   edit.varint(1).text(COMPARATOR);
   edit.varint(2).varint(0);
   edit.varint(3).varint(FIRST_TABLE + keys.length);
   edit.varint(4).varint(1);
   for (const [i, key] of keys.entries()) {
-    const internalKey = Buffer.concat([key, FIRST_PUT]);
-    const table = tableOf(internalKey);
+    const internalKey = Buffer.concat([key, INTERNAL_KEY_SUFFIX]);
+    const table = encodeTable(internalKey);
     const number = FIRST_TABLE + i;
     edit.varint(7).varint(LEVEL).varint(number).varint(table.length).bytes(internalKey).bytes(internalKey);
     yield [`${`${number}`.padStart(6, '0')}.ldb`, table];
@@ -43,9 +45,9 @@ export function* levelFiles(keys: readonly Buffer[]): Iterable<readonly [name: s
 }
 
 /** One key, and nothing for its value. */
-function tableOf(internalKey: Buffer): Buffer {
+function encodeTable(internalKey: Buffer): Buffer {
   const out = new ByteWriter();
-  const data = addBlock(out, [internalKey, NOTHING]);
+  const data = addBlock(out, [internalKey, EMPTY_BUFFER]);
   const metaIndex = addBlock(out);
   const index = addBlock(out, [internalKey, data]);
   const footer = Buffer.alloc(FOOTER_BYTES);
@@ -64,23 +66,23 @@ function addBlock(out: ByteWriter, row?: readonly [key: Buffer, value: Buffer]):
   // The rows that share nothing with the one before: the first, at 0.
   const content = block.raw(littleEndian(0)).raw(littleEndian(1)).finish();
   const handle = new ByteWriter(8).varint(out.length).varint(content.length).finish();
-  const typed = Buffer.concat([content, Buffer.from([0])]);
-  out.raw(typed).raw(littleEndian(checksumOf(typed)));
+  const checksummedBytes = Buffer.concat([content, Buffer.from([0])]);
+  out.raw(checksummedBytes).raw(littleEndian(maskedCrc32c(checksummedBytes)));
   return handle;
 }
 
 /** Encodes a log file that holds one record, with one piece of it in each block. */
 export function encodeLevelLog(record: Buffer): Buffer {
   const out = new ByteWriter();
-  const pieceBytes = LOG_BLOCK_BYTES - HEADER_BYTES;
-  for (let at = 0; at < record.length; at += pieceBytes) {
-    const piece = record.subarray(at, at + pieceBytes);
-    const [firstType, laterType] = at + pieceBytes >= record.length ? [FULL, LAST] : [FIRST, MIDDLE];
-    const typed = Buffer.concat([Buffer.from([at === 0 ? firstType : laterType]), piece]);
+  const fragmentBytes = LOG_BLOCK_BYTES - HEADER_BYTES;
+  for (let at = 0; at < record.length; at += fragmentBytes) {
+    const fragment = record.subarray(at, at + fragmentBytes);
+    const [firstType, laterType] = at + fragmentBytes >= record.length ? [FULL, LAST] : [FIRST, MIDDLE];
+    const checksummedBytes = Buffer.concat([Buffer.from([at === 0 ? firstType : laterType]), fragment]);
     out
-      .raw(littleEndian(checksumOf(typed)))
-      .raw(littleEndian(piece.length).subarray(0, 2))
-      .raw(typed);
+      .raw(littleEndian(maskedCrc32c(checksummedBytes)))
+      .raw(littleEndian(fragment.length).subarray(0, 2))
+      .raw(checksummedBytes);
   }
   return out.finish();
 }

@@ -15,14 +15,14 @@ import { access, mkdir } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ClassicLevel } from 'classic-level';
-import { syncFolder } from '../../util/sync-directory.js';
+import { syncDirectory } from '../../util/sync-directory.js';
 import { isDiskFull } from '../disk-full.js';
 import type { Engine, EngineBatch, EngineIterator, EngineRange, ReclaimScope } from './engine.js';
 import { isFailedCompaction, LevelFiles, LOG_FILE_BYTES_MAX } from './level-files.js';
 import { DeletedRanges } from './level-reclaim.js';
 import { markRepaired, repairKeys, type SuspectKey } from './level-repair.js';
 import { LevelSnapshots } from './level-snapshots.js';
-import { ReadGatherer } from './read-batcher.js';
+import { ReadBatcher } from './read-batcher.js';
 import { rangeAfter } from './rows.js';
 
 export interface LevelEngineOptions {
@@ -45,7 +45,7 @@ export interface LevelEngineOptions {
 /** LevelDB may map tables of so much without harm (level-process.ts). */
 export const MAPPED_BYTES_MAX = 16 * 1024 * 1024;
 /** It is asked how large they are when it has taken this much more. */
-const LOOK_BYTES = 8 * 1024 * 1024;
+const FILE_CHECK_INTERVAL_BYTES = 8 * 1024 * 1024;
 /** Before and behind all that is written. */
 const [FIRST_KEY, LAST_KEY] = [Buffer.from([0]), Buffer.alloc(16, 0xff)];
 const BEYOND_ALL_KEYS = Buffer.alloc(17, 0xff);
@@ -56,7 +56,7 @@ const OPEN_FILES_MAX = 512;
 /** Half as many in the tables' indexes, which are in memory, as LevelDB's own 4 KiB; a read costs the same (docs/performance.md). */
 const BLOCK_BYTES = 8 * 1024;
 /** Disk space that a compaction or a reopening needs in addition to the flushed memtable. */
-const SPARE_BYTES = 16 * 1024 * 1024;
+const HEADROOM_BYTES = 16 * 1024 * 1024;
 const REOPEN_RETRY_MS = 100;
 
 /**
@@ -82,19 +82,19 @@ export async function openLevelEngine(path: string, options: LevelEngineOptions 
     blockSize: BLOCK_BYTES,
   });
   await database.open();
-  if (isNew) await settle(database, path);
+  if (isNew) await syncNewDatabase(database, path);
   const engine = new LevelEngine(database, options);
   try {
     await engine.start();
-  } catch (why) {
+  } catch (error) {
     await engine.close();
-    throw why;
+    throw error;
   }
   return engine;
 }
 
 class LevelEngine implements Engine {
-  private readonly reads: ReadGatherer;
+  private readonly reads: ReadBatcher;
   private snapshots: LevelSnapshots;
   private readonly files: LevelFiles;
   private readonly deleted = new DeletedRanges();
@@ -104,9 +104,9 @@ class LevelEngine implements Engine {
   private uncheckedBytes = 0;
   /** An estimate of the memtable's size. */
   private unflushedBytes = 0;
-  private pause: Promise<void> | undefined;
+  private writePause: Promise<void> | undefined;
   /** Resolves when all writes and compactions that were requested so far have ended. */
-  private turn: Promise<unknown> = Promise.resolve();
+  private operationQueue: Promise<unknown> = Promise.resolve();
   /** Set while the database is closed in order to be reopened. Reads wait for it. */
   private reopening: Promise<void> | undefined;
   private isClosing = false;
@@ -119,13 +119,13 @@ class LevelEngine implements Engine {
     this.writeBufferBytes = options.writeBufferBytes ?? WRITE_BUFFER_BYTES;
     this.files = new LevelFiles(database.location, options.logFileBytesMax ?? LOG_FILE_BYTES_MAX);
     this.snapshots = new LevelSnapshots(database);
-    this.reads = new ReadGatherer((keys) => this.whenOpen(() => this.snapshots.getMany(keys)));
+    this.reads = new ReadBatcher((keys) => this.whenOpen(() => this.snapshots.getMany(keys)));
   }
 
   async start(): Promise<void> {
     const rows = await repairKeys(this.database, this.options.suspectKeys ?? []);
     if (rows > 0) this.options.onRepaired?.(rows);
-    await this.opened();
+    await this.afterOpen();
   }
 
   async get(key: Buffer): Promise<Buffer | undefined> {
@@ -137,10 +137,11 @@ class LevelEngine implements Engine {
   }
 
   write(batch: EngineBatch, options: { readonly sync: boolean }): Promise<void> {
-    return this.inTurn(async () => {
-      if (this.pause !== undefined) await this.pause;
+    return this.runExclusive(async () => {
+      if (this.writePause !== undefined) await this.writePause;
       // The check comes first, so that its failure does not reject a batch that was written.
-      if (this.uncheckedBytes >= Math.min(LOOK_BYTES, this.writeBufferBytes)) await this.checkFiles();
+      if (this.uncheckedBytes >= Math.min(FILE_CHECK_INTERVAL_BYTES, this.writeBufferBytes))
+        await this.checkFiles();
       const native = await this.encode(batch);
       await this.mutate(() => native.write({ sync: options.sync }));
     });
@@ -150,10 +151,10 @@ class LevelEngine implements Engine {
     let unread: EngineRange | undefined = range;
     return {
       next: async (count) => {
-        const rest = unread;
-        if (rest === undefined) return [];
-        const { rows, isLast } = await this.whenOpen(() => this.snapshots.readStep(rest, count));
-        unread = isLast || rows.length === 0 ? undefined : rangeAfter(rest, rows.at(-1)![0]);
+        const remaining = unread;
+        if (remaining === undefined) return [];
+        const { rows, isLast } = await this.whenOpen(() => this.snapshots.readStep(remaining, count));
+        unread = isLast || rows.length === 0 ? undefined : rangeAfter(remaining, rows.at(-1)![0]);
         return rows;
       },
       close: async () => {
@@ -162,17 +163,17 @@ class LevelEngine implements Engine {
     };
   }
 
-  readonly sizeOf = ({ from, to }: EngineRange): Promise<number> =>
+  readonly approximateSize = ({ from, to }: EngineRange): Promise<number> =>
     this.whenOpen(async () =>
       this.database.status === 'open' ? this.database.approximateSize(from, to) : 0,
     );
 
   reclaimSpace(scope: ReclaimScope): Promise<boolean> {
-    return this.inTurn(async () => {
+    return this.runExclusive(async () => {
       if (scope === 'all') this.deleted.addUnknown({ first: FIRST_KEY, last: LAST_KEY });
       if (scope !== 'scheduled') this.deleted.startPasses();
-      if (!this.deleted.hasPasses || !(await this.hasRoomToFlush())) return false;
-      const { first, last } = await this.deleted.takeSlice(this.sizeOf);
+      if (!this.deleted.hasPasses || !(await this.hasSpaceToFlush())) return false;
+      const { first, last } = await this.deleted.takeSlice(this.approximateSize);
       // `compactRange` decides which levels to visit before it flushes the memtable, and would miss the table with the newest deletions.
       await this.flush();
       await this.compact(first, last);
@@ -183,18 +184,18 @@ class LevelEngine implements Engine {
 
   async close(): Promise<void> {
     this.isClosing = true;
-    await this.turn;
+    await this.operationQueue;
     await this.reads.settled();
     await this.closeDatabase();
   }
 
   /** Writes, compactions and reopenings run one at a time (level-snapshots.ts relies on that). */
-  private inTurn<Result>(work: () => Promise<Result>): Promise<Result> {
-    const result = this.turn.then(work).catch(async (why: unknown) => {
-      if (isFailedCompaction(why)) await this.removeUnfinishedTables();
-      throw why;
+  private runExclusive<Result>(work: () => Promise<Result>): Promise<Result> {
+    const result = this.operationQueue.then(work).catch(async (error: unknown) => {
+      if (isFailedCompaction(error)) await this.removeUnfinishedTables();
+      throw error;
     });
-    this.turn = result.catch(() => {});
+    this.operationQueue = result.catch(() => {});
     return result;
   }
 
@@ -230,7 +231,7 @@ class LevelEngine implements Engine {
       this.countWritten(bytes);
       operations = 0;
       bytes = 0;
-      await yieldTurn();
+      await yieldToEventLoop();
     }
     this.countWritten(bytes);
     return native;
@@ -245,7 +246,7 @@ class LevelEngine implements Engine {
   private async compact(first: Buffer, last: Buffer): Promise<void> {
     await this.mutate(() => this.database.compactRange(first, last));
     // `compactRange` reports no errors, but LevelDB rejects every write after one.
-    await this.mutate(() => this.database.del(NO_KEY, { sync: true }));
+    await this.mutate(() => this.database.del(UNUSED_KEY, { sync: true }));
   }
 
   /** Writes the memtable to a table, by compacting a range that no table covers. */
@@ -254,15 +255,15 @@ class LevelEngine implements Engine {
     this.unflushedBytes = 0;
   }
 
-  private async hasRoomToFlush(): Promise<boolean> {
-    const neededBytes = Math.min(this.unflushedBytes, this.writeBufferBytes) + SPARE_BYTES;
+  private async hasSpaceToFlush(): Promise<boolean> {
+    const neededBytes = Math.min(this.unflushedBytes, this.writeBufferBytes) + HEADROOM_BYTES;
     return (await this.files.freeBytes()) >= neededBytes;
   }
 
   private async checkFiles(): Promise<void> {
     this.uncheckedBytes = 0;
     await this.checkTableBytes();
-    if (!(await this.files.isOverLimit()) || !(await this.hasRoomToFlush())) return;
+    if (!(await this.files.isOverLimit()) || !(await this.hasSpaceToFlush())) return;
     // Reads continue during the flush. Without it they would wait while the reopening replays the write-ahead log.
     await this.flush();
     this.reopening = this.reopen().finally(() => {
@@ -276,8 +277,8 @@ class LevelEngine implements Engine {
     if (onLargeTables === undefined) return;
     if ((await this.database.approximateSize(FIRST_KEY, LAST_KEY)) <= MAPPED_BYTES_MAX) return;
     this.onLargeTables = undefined;
-    this.pause = onLargeTables().finally(() => {
-      this.pause = undefined;
+    this.writePause = onLargeTables().finally(() => {
+      this.writePause = undefined;
     });
   }
 
@@ -288,16 +289,16 @@ class LevelEngine implements Engine {
       try {
         await this.database.open();
         this.snapshots = new LevelSnapshots(this.database);
-        return await this.opened();
-      } catch (why) {
-        if (this.isClosing || !isDiskFull(why)) throw why;
+        return await this.afterOpen();
+      } catch (error) {
+        if (this.isClosing || !isDiskFull(error)) throw error;
         await sleep(REOPEN_RETRY_MS);
       }
     }
   }
 
-  private async opened(): Promise<void> {
-    await this.files.opened();
+  private async afterOpen(): Promise<void> {
+    await this.files.afterOpen();
     if (this.options.suspectKeys !== undefined) await markRepaired(this.database.location);
   }
 
@@ -315,17 +316,17 @@ class LevelEngine implements Engine {
 }
 
 /** Deleted, never put: a write that leaves nothing behind. */
-const NO_KEY = Buffer.from([0]);
+const UNUSED_KEY = Buffer.from([0]);
 
 /** Resolves when the event loop has had its turn. */
-export function yieldTurn(): Promise<void> {
+export function yieldToEventLoop(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }
 
-async function settle(database: Database, path: string): Promise<void> {
-  await database.batch([{ type: 'del', key: NO_KEY }], { sync: true });
-  await syncFolder(path);
-  await syncFolder(dirname(resolve(path)));
+async function syncNewDatabase(database: Database, path: string): Promise<void> {
+  await database.batch([{ type: 'del', key: UNUSED_KEY }], { sync: true });
+  await syncDirectory(path);
+  await syncDirectory(dirname(resolve(path)));
 }
 
 async function isMissing(path: string): Promise<boolean> {

@@ -7,8 +7,8 @@
 import { rm, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isDiskFull } from '../disk-full.js';
-import { freeBytesOf } from '../free-bytes.js';
-import { namesIn, sizeOf, tablesIn } from './level-check.js';
+import { createFreeSpaceProbe } from '../free-bytes.js';
+import { fileSize, filterTableFiles, listFileNames } from './level-check.js';
 import { currentManifestName, readManifest } from './level-manifest.js';
 
 /** MANIFEST and LOG reach this size after about a day of heavy writing. */
@@ -23,21 +23,24 @@ export class LevelFiles {
     private readonly path: string,
     private readonly bytesMax: number,
   ) {
-    this.freeBytes = freeBytesOf(path);
+    this.freeBytes = createFreeSpaceProbe(path);
   }
 
   /** Call this after each opening of the database. */
-  async opened(): Promise<void> {
+  async afterOpen(): Promise<void> {
     this.manifest = await currentManifestName(this.path);
     // A new MANIFEST lists the live tables, which alone may exceed the limit in a very large database.
-    this.manifestBytesMax = Math.max(this.bytesMax, 2 * (await this.bytesOf(this.manifest)));
+    this.manifestBytesMax = Math.max(this.bytesMax, 2 * (await this.fileBytes(this.manifest)));
     // LevelDB has renamed the previous LOG, which had no limit if an earlier release wrote it.
-    if ((await this.bytesOf('LOG.old')) > 2 * this.bytesMax) await rm(join(this.path, 'LOG.old'));
+    if ((await this.fileBytes('LOG.old')) > 2 * this.bytesMax) await rm(join(this.path, 'LOG.old'));
   }
 
   /** Whether the database should be reopened to start a new MANIFEST and LOG. */
   async isOverLimit(): Promise<boolean> {
-    const [manifestBytes, logBytes] = await Promise.all([this.bytesOf(this.manifest), this.bytesOf('LOG')]);
+    const [manifestBytes, logBytes] = await Promise.all([
+      this.fileBytes(this.manifest),
+      this.fileBytes('LOG'),
+    ]);
     return manifestBytes > this.manifestBytesMax || logBytes > this.bytesMax;
   }
 
@@ -47,7 +50,7 @@ export class LevelFiles {
    */
   async removeUnlistedTables(): Promise<void> {
     const { tables } = await readManifest(this.path);
-    for (const name of tablesIn(await namesIn(this.path))) {
+    for (const name of filterTableFiles(await listFileNames(this.path))) {
       if (tables.has(Number.parseInt(name, 10))) continue;
       // LevelDB keeps finished tables open, so deleting them alone would free nothing.
       await truncate(join(this.path, name));
@@ -55,12 +58,12 @@ export class LevelFiles {
     }
   }
 
-  private async bytesOf(name: string): Promise<number> {
-    return (await sizeOf(join(this.path, name))) ?? 0;
+  private async fileBytes(name: string): Promise<number> {
+    return (await fileSize(join(this.path, name))) ?? 0;
   }
 }
 
 /** Whether a write was rejected because LevelDB's background thread ran out of space while it wrote a table. */
-export function isFailedCompaction(why: unknown): boolean {
-  return isDiskFull(why) && why instanceof Error && /\d\.ldb: /.test(why.message);
+export function isFailedCompaction(error: unknown): boolean {
+  return isDiskFull(error) && error instanceof Error && /\d\.ldb: /.test(error.message);
 }

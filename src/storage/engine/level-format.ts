@@ -6,8 +6,8 @@
  * zeros too, and those of tables are not looked at at all (classic-level doesn't give the options out). So Talus looks.
  */
 import { crc32c } from '@node-rs/crc32';
-import { DamageError } from '../corruption.js';
-import { unpackSnappy } from './snappy.js';
+import { CorruptionError } from '../corruption.js';
+import { decompressSnappy } from './snappy.js';
 
 export const LOG_BLOCK_BYTES = 32_768;
 export const HEADER_BYTES = 7;
@@ -19,7 +19,7 @@ export const LAST = 4;
 export interface LogScan {
   readonly records: readonly Buffer[];
   /** Where records are missing although later ones are there. */
-  readonly damage: readonly number[];
+  readonly corruption: readonly number[];
 }
 
 /**
@@ -29,7 +29,7 @@ export interface LogScan {
  */
 export function scanLevelLog(bytes: Buffer): LogScan {
   const scanner = new LevelLogScanner();
-  return { records: scanner.add(bytes), damage: scanner.damage };
+  return { records: scanner.add(bytes), corruption: scanner.corruption };
 }
 
 const ZERO_BLOCK = Buffer.alloc(LOG_BLOCK_BYTES);
@@ -37,19 +37,19 @@ const ZERO_BLOCK = Buffer.alloc(LOG_BLOCK_BYTES);
 /** `scanLevelLog` for a file that is read in chunks. Every chunk but the last must be a whole number of blocks. */
 export class LevelLogScanner {
   /** The offsets at which records are missing although later ones exist. */
-  readonly damage: number[] = [];
+  readonly corruption: number[] = [];
   private offset = 0;
   /** The pieces of the record that is being assembled. */
-  private parts: Buffer[] | undefined;
+  private fragments: Buffer[] | undefined;
   /** The offset of an invalid piece after which no record has begun yet. */
-  private brokenAt: number | undefined;
+  private invalidOffset: number | undefined;
 
   /** Returns the records that end in this chunk. */
   add(chunk: Buffer): Buffer[] {
     const records: Buffer[] = [];
     for (let at = 0; at < chunk.length; at += LOG_BLOCK_BYTES) {
       const block = chunk.subarray(at, at + LOG_BLOCK_BYTES);
-      if (this.brokenAt === undefined || !block.equals(ZERO_BLOCK)) this.scanBlock(block, records);
+      if (this.invalidOffset === undefined || !block.equals(ZERO_BLOCK)) this.scanBlock(block, records);
       this.offset += block.length;
     }
     return records;
@@ -57,34 +57,37 @@ export class LevelLogScanner {
 
   private scanBlock(block: Buffer, records: Buffer[]): void {
     for (let at = 0; at + HEADER_BYTES <= block.length; ) {
-      const begins = block[at + 6] === FULL || block[at + 6] === FIRST;
-      const piece = begins || this.brokenAt === undefined ? pieceAt(block, at) : undefined;
-      if (piece === undefined) {
-        this.brokenAt ??= this.offset + at;
+      const startsRecord = block[at + 6] === FULL || block[at + 6] === FIRST;
+      const fragment = startsRecord || this.invalidOffset === undefined ? readFragment(block, at) : undefined;
+      if (fragment === undefined) {
+        this.invalidOffset ??= this.offset + at;
         at++;
         continue;
       }
-      if (begins) this.beginRecord(this.offset + at);
-      const { parts } = this;
-      parts?.push(piece.content);
-      if (parts !== undefined && (piece.type === FULL || piece.type === LAST)) {
-        records.push(parts.length === 1 ? parts[0]! : Buffer.concat(parts));
-        this.parts = undefined;
+      if (startsRecord) this.beginRecord(this.offset + at);
+      const { fragments } = this;
+      fragments?.push(fragment.content);
+      if (fragments !== undefined && (fragment.type === FULL || fragment.type === LAST)) {
+        records.push(fragments.length === 1 ? fragments[0]! : Buffer.concat(fragments));
+        this.fragments = undefined;
       }
-      at += HEADER_BYTES + piece.content.length;
+      at += HEADER_BYTES + fragment.content.length;
     }
   }
 
   private beginRecord(offset: number): void {
-    if (this.brokenAt !== undefined) this.damage.push(this.brokenAt);
+    if (this.invalidOffset !== undefined) this.corruption.push(this.invalidOffset);
     // The previous record was begun and never ended.
-    else if (this.parts !== undefined) this.damage.push(offset);
-    this.brokenAt = undefined;
-    this.parts = [];
+    else if (this.fragments !== undefined) this.corruption.push(offset);
+    this.invalidOffset = undefined;
+    this.fragments = [];
   }
 }
 
-function pieceAt(bytes: Buffer, at: number): { readonly type: number; readonly content: Buffer } | undefined {
+function readFragment(
+  bytes: Buffer,
+  at: number,
+): { readonly type: number; readonly content: Buffer } | undefined {
   if (at + HEADER_BYTES > bytes.length) return undefined;
   const length = bytes.readUInt16LE(at + 4);
   const type = bytes[at + 6]!;
@@ -96,19 +99,19 @@ function pieceAt(bytes: Buffer, at: number): { readonly type: number; readonly c
     (at % LOG_BLOCK_BYTES) + HEADER_BYTES + length > LOG_BLOCK_BYTES
   )
     return undefined;
-  if (checksumOf(bytes.subarray(at + 6, end)) !== bytes.readUInt32LE(at)) return undefined;
+  if (maskedCrc32c(bytes.subarray(at + 6, end)) !== bytes.readUInt32LE(at)) return undefined;
   return { type, content: bytes.subarray(at + HEADER_BYTES, end) };
 }
 
 /** CRC32C, turned and moved, because bytes that hold their own checksum would have a poor one. */
-export function checksumOf(bytes: Buffer): number {
+export function maskedCrc32c(bytes: Buffer): number {
   const crc = crc32c(bytes);
   return (((crc >>> 15) | (crc << 17)) + 0xa282ead8) >>> 0;
 }
 
 /** Writes are numbered without a gap: a batch in the log says its first number and how many it has. */
-export function batchNumbers(record: Buffer): { readonly first: number; readonly count: number } {
-  if (record.length < 12) throw new DamageError('a batch without numbers');
+export function readBatchHeader(record: Buffer): { readonly first: number; readonly count: number } {
+  if (record.length < 12) throw new CorruptionError('a batch without numbers');
   return { first: Number(record.readBigUInt64LE(0)), count: record.readUInt32LE(8) };
 }
 
@@ -116,7 +119,7 @@ export const FOOTER_BYTES = 48;
 const TRAILER_BYTES = 5;
 export const MAGIC = Buffer.from('57fb808b247547db', 'hex');
 
-interface Handle {
+interface BlockHandle {
   readonly offset: number;
   readonly size: number;
 }
@@ -128,42 +131,42 @@ interface Handle {
 export function checkTable(bytes: Buffer): void {
   const footer = bytes.subarray(Math.max(0, bytes.length - FOOTER_BYTES));
   if (footer.length < FOOTER_BYTES || !footer.subarray(40).equals(MAGIC))
-    throw new DamageError('a table without its end');
+    throw new CorruptionError('a table without its end');
   const input = new VarintReader(footer.subarray(0, 40));
-  for (const index of [handleFrom(input), handleFrom(input)])
-    for (const handle of handlesIn(blockAt(bytes, index))) blockAt(bytes, handle);
+  for (const index of [readBlockHandle(input), readBlockHandle(input)])
+    for (const handle of readIndexHandles(verifyBlock(bytes, index))) verifyBlock(bytes, handle);
 }
 
 /** A block's content; of one that is packed only where it is asked for. */
-function blockAt(bytes: Buffer, { offset, size }: Handle): () => Buffer {
+function verifyBlock(bytes: Buffer, { offset, size }: BlockHandle): () => Buffer {
   const end = offset + size;
   if (end + TRAILER_BYTES > bytes.length)
-    throw new DamageError(`a block at ${offset} beyond the table's end`);
-  if (checksumOf(bytes.subarray(offset, end + 1)) !== bytes.readUInt32LE(end + 1))
-    throw new DamageError(`the block at ${offset} has another checksum`);
+    throw new CorruptionError(`a block at ${offset} beyond the table's end`);
+  if (maskedCrc32c(bytes.subarray(offset, end + 1)) !== bytes.readUInt32LE(end + 1))
+    throw new CorruptionError(`the block at ${offset} has another checksum`);
   const content = bytes.subarray(offset, end);
-  return () => (bytes[end] === 1 ? unpackSnappy(content) : content);
+  return () => (bytes[end] === 1 ? decompressSnappy(content) : content);
 }
 
 /** The values of an index's rows. */
-function handlesIn(index: () => Buffer): Handle[] {
+function readIndexHandles(index: () => Buffer): BlockHandle[] {
   const block = index();
-  if (block.length < 4) throw new DamageError('an index without an end');
+  if (block.length < 4) throw new CorruptionError('an index without an end');
   const input = new VarintReader(
     block.subarray(0, block.length - 4 - 4 * block.readUInt32LE(block.length - 4)),
   );
-  const handles: Handle[] = [];
+  const handles: BlockHandle[] = [];
   while (!input.atEnd) {
     input.varint();
     const keyBytes = input.varint();
     input.varint();
     input.skip(keyBytes);
-    handles.push(handleFrom(input));
+    handles.push(readBlockHandle(input));
   }
   return handles;
 }
 
-function handleFrom(input: VarintReader): Handle {
+function readBlockHandle(input: VarintReader): BlockHandle {
   return { offset: input.varint(), size: input.varint() };
 }
 
@@ -184,12 +187,12 @@ export class VarintReader {
       value += (byte & 127) * scale;
       if (byte < 128) return value;
     }
-    throw new DamageError('a number without its end');
+    throw new CorruptionError('a number without its end');
   }
 
   skip(count: number): void {
     this.position += count;
-    if (this.position > this.bytes.length) throw new DamageError('bytes that are not there');
+    if (this.position > this.bytes.length) throw new CorruptionError('bytes that are not there');
   }
 
   skipBytes(): void {

@@ -8,17 +8,17 @@ import { access } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ClassicLevel } from 'classic-level';
 
-export async function isLevelHeld(path: string): Promise<boolean> {
-  const isThere = await access(join(path, 'CURRENT')).then(
+export async function isLevelLocked(path: string): Promise<boolean> {
+  const exists = await access(join(path, 'CURRENT')).then(
     () => true,
     () => false,
   );
-  if (!isThere) return false;
+  if (!exists) return false;
   const database = new ClassicLevel(path, { createIfMissing: false, errorIfExists: true });
   try {
     await database.open();
-  } catch (why) {
-    const cause = why instanceof Error ? why.cause : undefined;
+  } catch (error) {
+    const cause = error instanceof Error ? error.cause : undefined;
     return cause instanceof Error && 'code' in cause && cause.code === 'LEVEL_LOCKED';
   }
   await database.close();

@@ -7,8 +7,8 @@
 import { open, readFile, rename } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { ByteWriter } from '../../util/bytes.js';
-import { syncFolder } from '../../util/sync-directory.js';
-import { DamageError } from '../corruption.js';
+import { syncDirectory } from '../../util/sync-directory.js';
+import { CorruptionError } from '../corruption.js';
 import { COMPARATOR, encodeLevelLog } from './level-encoder.js';
 import { LevelLogScanner, LOG_BLOCK_BYTES, VarintReader } from './level-format.js';
 
@@ -52,15 +52,15 @@ const TEMPORARY_FILE = 'MANIFEST.tmp';
 export async function currentManifestName(path: string): Promise<string> {
   const current = await readFile(join(path, 'CURRENT'), 'latin1');
   const name = /^(MANIFEST-\d+)\n$/.exec(current)?.[1];
-  if (name === undefined) throw new DamageError(`${join(path, 'CURRENT')} names no manifest`);
+  if (name === undefined) throw new CorruptionError(`${join(path, 'CURRENT')} names no manifest`);
   return name;
 }
 
 /** Reads the current MANIFEST of the database in `path`. Rejects with a DamageError if it is missing or corrupt. */
 export async function readManifest(path: string): Promise<Manifest> {
   const file = join(path, await currentManifestName(path));
-  const handle = await open(file).catch((why: NodeJS.ErrnoException) => {
-    throw why.code === 'ENOENT' ? new DamageError(`${file} is missing`) : why;
+  const handle = await open(file).catch((error: NodeJS.ErrnoException) => {
+    throw error.code === 'ENOENT' ? new CorruptionError(`${file} is missing`) : error;
   });
   try {
     const { size: fileBytes } = await handle.stat();
@@ -73,12 +73,12 @@ export async function readManifest(path: string): Promise<Manifest> {
       const { bytesRead } = await handle.read(chunk, 0, chunk.length, at);
       if (bytesRead < chunk.length) throw new Error(`${file}: short read at offset ${at}`);
       const edits = scanner.add(chunk);
-      if (scanner.damage.length > 0)
-        throw new DamageError(`${file} at ${scanner.damage[0]}: a record is missing`);
+      if (scanner.corruption.length > 0)
+        throw new CorruptionError(`${file} at ${scanner.corruption[0]}: a record is missing`);
       applyEdits(manifest, edits);
       records += edits.length;
     }
-    if (records === 0) throw new DamageError(`${file} holds nothing`);
+    if (records === 0) throw new CorruptionError(`${file} holds nothing`);
     return manifest;
   } finally {
     await handle.close();
@@ -97,7 +97,7 @@ export async function rewriteManifest(manifest: Manifest): Promise<void> {
     await handle.close();
   }
   await rename(temporary, manifest.file);
-  await syncFolder(path);
+  await syncDirectory(path);
 }
 
 /** Strips the sequence number and type from an internal key. */
@@ -123,8 +123,10 @@ function applyEdits(manifest: Manifest, records: readonly Buffer[]): void {
       const input = new VarintReader(record);
       while (!input.atEnd) applyField(manifest, input);
     }
-  } catch (why) {
-    throw why instanceof DamageError ? new DamageError(`${manifest.file}: ${why.message}`) : why;
+  } catch (error) {
+    throw error instanceof CorruptionError
+      ? new CorruptionError(`${manifest.file}: ${error.message}`)
+      : error;
   }
 }
 
@@ -147,5 +149,5 @@ function applyField(manifest: Manifest, input: VarintReader): void {
   else if (tag === TAG.previousLogNumber) manifest.previousLogNumber = input.varint();
   else if (tag === TAG.nextFileNumber) manifest.nextFileNumber = input.varint();
   else if (tag === TAG.lastSequence) manifest.lastSequence = input.varint();
-  else throw new DamageError(`a manifest with a field ${tag}`);
+  else throw new CorruptionError(`a manifest with a field ${tag}`);
 }

@@ -17,39 +17,40 @@ import { mkdir, readdir, rm } from 'node:fs/promises';
 import { setPriority } from 'node:os';
 import { join } from 'node:path';
 import { ClassicLevel } from 'classic-level';
-import { levelFiles } from './level-encoder.js';
-import { yieldTurn } from './level-engine.js';
+import { encodeLevelDatabase } from './level-encoder.js';
+import { yieldToEventLoop } from './level-engine.js';
 
 /** More tables than LevelDB maps. */
-const TABLES = 1010;
+const DUMMY_TABLE_COUNT = 1010;
 /** The smallest that there is: a value of more than this fills it. */
 const WRITE_BUFFER_BYTES = 64 * 1024;
 const LOW_PRIORITY = 10;
 /** Written in one turn of the event loop: some 2 ms. */
-const FILES_A_TURN = 50;
+const FILES_PER_YIELD = 50;
 
 type Database = ClassicLevel<Buffer, Buffer>;
 
 /** The database that this process keeps open, and with it the mapped tables. */
-let mapping: Promise<Database> | undefined;
+let dummyDatabase: Promise<Database> | undefined;
 
 /**
  * Once, before any other database is opened: the thread is known by its coming, when it has something to compact. Where the system
  * does not tell of threads nothing happens; rejects where it does and not one thread has come.
  */
-export async function lowerCompaction(folder: string): Promise<void> {
-  const before = await threads();
+export async function lowerCompactionPriority(directory: string): Promise<void> {
+  const before = await listThreadIds();
   if (before.length === 0) return;
-  await aside(folder, async () => {
-    const database = await open(folder);
+  await withTemporaryDirectory(directory, async () => {
+    const database = await open(directory);
     // The second finds the first one's buffer full, and has it written out.
     const value = Buffer.alloc(WRITE_BUFFER_BYTES + 1024);
-    for (let write = 0; write < 2; write++) await database.put(keyOf(write), value);
+    for (let write = 0; write < 2; write++) await database.put(dummyKey(write), value);
     await database.close();
   });
-  const come = (await threads()).filter((id) => !before.includes(id));
-  if (come.length !== 1) throw new Error(`${come.length} threads have come, and LevelDB's is one`);
-  setPriority(come[0]!, LOW_PRIORITY);
+  const newThreads = (await listThreadIds()).filter((id) => !before.includes(id));
+  if (newThreads.length !== 1)
+    throw new Error(`${newThreads.length} threads have come, and LevelDB's is one`);
+  setPriority(newThreads[0]!, LOW_PRIORITY);
 }
 
 /**
@@ -57,57 +58,60 @@ export async function lowerCompaction(folder: string): Promise<void> {
  * thread and two syncs each, which beside a busy engine took ten seconds; here they are files like others, and it only opens them. Rejects
  * where the folder can't be written; the next call tries again.
  */
-export async function useUpMaps(folder: string): Promise<void> {
-  mapping ??= aside(folder, () => smallTables(folder));
+export async function exhaustMmapLimit(directory: string): Promise<void> {
+  dummyDatabase ??= withTemporaryDirectory(directory, () => openDummyTables(directory));
   try {
-    await mapping;
-  } catch (why) {
-    mapping = undefined;
-    throw why;
+    await dummyDatabase;
+  } catch (error) {
+    dummyDatabase = undefined;
+    throw error;
   }
 }
 
 /** Each of them opened, which takes something being read of it. */
-async function smallTables(folder: string): Promise<Database> {
-  const keys = Array.from({ length: TABLES }, (_, table) => keyOf(table));
+async function openDummyTables(directory: string): Promise<Database> {
+  const keys = Array.from({ length: DUMMY_TABLE_COUNT }, (_, table) => dummyKey(table));
   let written = 0;
-  for (const [name, content] of levelFiles(keys)) {
+  for (const [name, content] of encodeLevelDatabase(keys)) {
     // Never synced, and gone in a moment: 30 µs each, and seven times as much by way of libuv's threads.
-    writeFileSync(join(folder, name), content);
-    if (++written % FILES_A_TURN === 0) await yieldTurn();
+    writeFileSync(join(directory, name), content);
+    if (++written % FILES_PER_YIELD === 0) await yieldToEventLoop();
   }
-  const database = await open(folder);
-  const there = (await database.keys().all()).length;
-  if (there !== TABLES) throw new Error(`${there} tables of ${TABLES} are there`);
+  const database = await open(directory);
+  const keyCount = (await database.keys().all()).length;
+  if (keyCount !== DUMMY_TABLE_COUNT) throw new Error(`${keyCount} tables of ${DUMMY_TABLE_COUNT} are there`);
   return database;
 }
 
 /** A folder for as long as `work` takes: what is mapped needs no name. */
-async function aside<Result>(folder: string, work: () => Promise<Result>): Promise<Result> {
-  await rm(folder, { recursive: true, force: true });
-  await mkdir(folder);
-  return work().finally(() => rm(folder, { recursive: true, force: true }));
+async function withTemporaryDirectory<Result>(
+  directory: string,
+  work: () => Promise<Result>,
+): Promise<Result> {
+  await rm(directory, { recursive: true, force: true });
+  await mkdir(directory);
+  return work().finally(() => rm(directory, { recursive: true, force: true }));
 }
 
-async function open(folder: string): Promise<Database> {
-  const opened: Database = new ClassicLevel(folder, {
+async function open(directory: string): Promise<Database> {
+  const opened: Database = new ClassicLevel(directory, {
     keyEncoding: 'buffer',
     valueEncoding: 'buffer',
     writeBufferSize: WRITE_BUFFER_BYTES,
     // Not 0: LevelDB 1.20 reads uninitialized memory when its block cache has no capacity.
     cacheSize: 1024,
-    maxOpenFiles: 2 * TABLES,
+    maxOpenFiles: 2 * DUMMY_TABLE_COUNT,
   });
   await opened.open();
   return opened;
 }
 
-function keyOf(table: number): Buffer {
+function dummyKey(table: number): Buffer {
   return Buffer.from([table >> 8, table & 0xff]);
 }
 
 /** Ids of this process' threads. */
-async function threads(): Promise<readonly number[]> {
+async function listThreadIds(): Promise<readonly number[]> {
   const names = await readdir('/proc/self/task').catch(() => []);
   return names.map(Number);
 }

@@ -31,7 +31,7 @@ interface Deletions {
   pass: KeySpan | undefined;
 }
 
-type SizeOf = (range: EngineRange) => Promise<number>;
+type SizeEstimator = (range: EngineRange) => Promise<number>;
 
 export class DeletedRanges {
   private readonly prefixes = new Map<number, Deletions>();
@@ -39,7 +39,7 @@ export class DeletedRanges {
 
   /** Records the deletion of a key. */
   add(key: Buffer): void {
-    const deletions = this.deletionsOf(key.length < PREFIX_BYTES ? 0 : key.readUInt32BE());
+    const deletions = this.getOrCreateDeletions(key.length < PREFIX_BYTES ? 0 : key.readUInt32BE());
     deletions.weight++;
     const { recent } = deletions;
     if (recent === undefined) deletions.recent = { first: Buffer.from(key), last: Buffer.from(key) };
@@ -49,7 +49,7 @@ export class DeletedRanges {
 
   /** Records that the span may hold deletions from before the database was opened. It is compacted last. */
   addUnknown(span: KeySpan): void {
-    this.deletionsOf(-1).recent = span;
+    this.getOrCreateDeletions(-1).recent = span;
   }
 
   /** Lowers the priority of old deletions as data is written, because LevelDB's own compactions then deal with some of them. */
@@ -74,20 +74,20 @@ export class DeletedRanges {
   }
 
   /** Removes the next slice from the scheduled passes and returns it. There must be a pass. */
-  async takeSlice(sizeOf: SizeOf): Promise<KeySpan> {
+  async takeSlice(approximateSize: SizeEstimator): Promise<KeySpan> {
     const [heaviest] = [...this.prefixes]
       .filter(([, { pass }]) => pass !== undefined)
       .sort(([, a], [, b]) => b.weight - a.weight);
     const [prefix, deletions] = heaviest!;
     const pass = deletions.pass!;
-    const slice = { first: pass.first, last: await findSliceEnd(pass, sizeOf) };
+    const slice = { first: pass.first, last: await findSliceEnd(pass, approximateSize) };
     if (!slice.last.equals(pass.last)) pass.first = slice.last;
     else if (deletions.recent === undefined) this.prefixes.delete(prefix);
     else deletions.pass = undefined;
     return slice;
   }
 
-  private deletionsOf(prefix: number): Deletions {
+  private getOrCreateDeletions(prefix: number): Deletions {
     let deletions = this.prefixes.get(prefix);
     if (deletions !== undefined) return deletions;
     if (this.prefixes.size >= PREFIXES_MAX) this.forgetLighterHalf();
@@ -103,14 +103,14 @@ export class DeletedRanges {
 }
 
 /** Bisects the span for a key after `first`, up to which the tables hold between half a slice and a whole one. */
-async function findSliceEnd({ first, last }: KeySpan, sizeOf: SizeOf): Promise<Buffer> {
+async function findSliceEnd({ first, last }: KeySpan, approximateSize: SizeEstimator): Promise<Buffer> {
   let end = last;
-  if ((await sizeOf({ from: first, to: end })) <= SLICE_BYTES) return end;
+  if ((await approximateSize({ from: first, to: end })) <= SLICE_BYTES) return end;
   let [low, high] = [toNumber(first), toNumber(last)];
   while (high - low > 1n) {
     const middle = (low + high) / 2n;
     const key = Buffer.from(middle.toString(16).padStart(2 * SEARCHED_KEY_BYTES, '0'), 'hex');
-    const bytes = await sizeOf({ from: first, to: key });
+    const bytes = await approximateSize({ from: first, to: key });
     if (bytes < SLICE_BYTES / 2) low = middle;
     else if (bytes <= SLICE_BYTES) return key;
     else [high, end] = [middle, key];

@@ -95,8 +95,8 @@ export async function assertNoReadError(iterator: object, abort: AbortController
   try {
     await (iterator as { _nextv(count: number): Promise<unknown> })._nextv(1);
     return true;
-  } catch (why) {
-    if ((why as { readonly code?: unknown }).code === 'LEVEL_ABORTED') return false;
-    throw why;
+  } catch (error) {
+    if ((error as { readonly code?: unknown }).code === 'LEVEL_ABORTED') return false;
+    throw error;
   }
 }

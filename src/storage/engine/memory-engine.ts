@@ -27,13 +27,13 @@ interface Batch {
 }
 
 /** LevelDB writes a full memory table out, synced: what is older than so many batches waits no longer. */
-const UNSETTLED_BATCHES_MAX = 1000;
+const PENDING_BATCHES_MAX = 1000;
 
 export class MemoryEngine implements Engine {
   private current: OrderedTable;
-  private settled: OrderedTable;
+  private durable: OrderedTable;
   /** On top of `settled`; the first one is unsynced. */
-  private unsettled: Batch[] = [];
+  private pendingBatches: Batch[] = [];
   /** Asked for, not yet carried out; a crash may find them done or not. Walked over as late as can be: the contract allows it. */
   private readonly inFlight = new Set<EngineBatch>();
   private alive = true;
@@ -41,10 +41,10 @@ export class MemoryEngine implements Engine {
   constructor(
     private readonly schedule: Schedule = (_label, run) => queueMicrotask(run),
     content: OrderedTable = new OrderedTable(),
-    private readonly stepDice: Random = seededRandom(1),
+    private readonly stepRng: Random = seededRandom(1),
   ) {
     this.current = content;
-    this.settled = content.clone();
+    this.durable = content.clone();
   }
 
   /** What a process that starts now would read, at once. */
@@ -53,24 +53,24 @@ export class MemoryEngine implements Engine {
   }
 
   get(key: Buffer): Promise<Buffer | undefined> {
-    return this.later('engine get', () => this.current.get(textOf(key)));
+    return this.runScheduled('engine get', () => this.current.get(toTextKey(key)));
   }
 
   getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]> {
-    return this.later('engine getMany', () => keys.map((key) => this.current.get(textOf(key))));
+    return this.runScheduled('engine getMany', () => keys.map((key) => this.current.get(toTextKey(key))));
   }
 
   write(batch: EngineBatch, options: { readonly sync: boolean }): Promise<void> {
     this.inFlight.add(batch);
-    return this.later(options.sync ? 'engine write synced' : 'engine write', () => {
+    return this.runScheduled(options.sync ? 'engine write synced' : 'engine write', () => {
       this.inFlight.delete(batch);
-      this.take({ writes: copyOf(batch), synced: options.sync });
+      this.applyBatch({ writes: copyBatch(batch), synced: options.sync });
     });
   }
 
-  sizeOf({ from, to }: EngineRange): Promise<number> {
-    return this.later('engine size', () => {
-      const pairs = this.current.slice(textOf(from), textOf(to));
+  approximateSize({ from, to }: EngineRange): Promise<number> {
+    return this.runScheduled('engine size', () => {
+      const pairs = this.current.slice(toTextKey(from), toTextKey(to));
       return pairs.reduce((bytes, [key, value]) => bytes + key.length + value.length, 0);
     });
   }
@@ -79,18 +79,18 @@ export class MemoryEngine implements Engine {
     let unread: EngineRange | undefined = range;
     return {
       next: (count) =>
-        this.later('engine iterate', () => {
-          const most = this.stepRows(count);
-          const step = unread === undefined ? [] : this.current.firstPairs(unread, most);
+        this.runScheduled('engine iterate', () => {
+          const rowsMax = this.stepRows(count);
+          const step = unread === undefined ? [] : this.current.firstPairs(unread, rowsMax);
           unread = step.length === 0 ? undefined : rangeAfter(range, step.at(-1)![0]);
           return step;
         }),
-      close: () => this.later('engine iterate close', () => {}),
+      close: () => this.runScheduled('engine iterate close', () => {}),
     };
   }
 
   close(): Promise<void> {
-    return this.later('engine close', () => {
+    return this.runScheduled('engine close', () => {
       this.alive = false;
     });
   }
@@ -98,42 +98,44 @@ export class MemoryEngine implements Engine {
   /** The power is cut: what is asked of this object from now on never comes back. */
   crash(random: Random, schedule: Schedule = this.schedule): MemoryEngine {
     this.alive = false;
-    const survivors = this.settled.clone();
-    const underWay = [...this.inFlight].map((batch): Batch => ({ writes: copyOf(batch), synced: false }));
-    for (const { writes, synced } of [...this.unsettled, ...underWay])
-      if (synced || random.below(2) === 1) survivors.apply(writes);
-    return new MemoryEngine(schedule, survivors, this.stepDice);
+    const survivingRows = this.durable.clone();
+    const inFlightBatches = [...this.inFlight].map(
+      (batch): Batch => ({ writes: copyBatch(batch), synced: false }),
+    );
+    for (const { writes, synced } of [...this.pendingBatches, ...inFlightBatches])
+      if (synced || random.below(2) === 1) survivingRows.apply(writes);
+    return new MemoryEngine(schedule, survivingRows, this.stepRng);
   }
 
   /** The process is killed, the machine lives: the page cache keeps what was written, and of what was under way any part. */
   kill(random: Random): MemoryEngine {
     this.alive = false;
-    const kept = new MemoryEngine(this.schedule, this.settled.clone(), this.stepDice);
-    for (const batch of this.unsettled) kept.take(batch);
+    const successor = new MemoryEngine(this.schedule, this.durable.clone(), this.stepRng);
+    for (const batch of this.pendingBatches) successor.applyBatch(batch);
     for (const batch of this.inFlight)
-      if (random.below(2) === 1) kept.take({ writes: copyOf(batch), synced: false });
-    return kept;
+      if (random.below(2) === 1) successor.applyBatch({ writes: copyBatch(batch), synced: false });
+    return successor;
   }
 
   /** Opened by another process, after a clean close or a kill: what it finds is durable. */
   reopen(schedule: Schedule = this.schedule): MemoryEngine {
     this.alive = false;
-    return new MemoryEngine(schedule, this.current.clone(), this.stepDice);
+    return new MemoryEngine(schedule, this.current.clone(), this.stepRng);
   }
 
   /** Half of the steps bring all that was asked for. */
   private stepRows(count: number): number {
-    return this.stepDice.below(2) === 0 ? count : 1 + this.stepDice.below(count);
+    return this.stepRng.below(2) === 0 ? count : 1 + this.stepRng.below(count);
   }
 
-  private take(batch: Batch): void {
+  private applyBatch(batch: Batch): void {
     this.current.apply(batch.writes);
-    this.unsettled.push(batch);
-    while (this.unsettled[0]?.synced || this.unsettled.length > UNSETTLED_BATCHES_MAX)
-      this.settled.apply(this.unsettled.shift()!.writes);
+    this.pendingBatches.push(batch);
+    while (this.pendingBatches[0]?.synced || this.pendingBatches.length > PENDING_BATCHES_MAX)
+      this.durable.apply(this.pendingBatches.shift()!.writes);
   }
 
-  private later<Value>(label: string, effect: () => Value): Promise<Value> {
+  private runScheduled<Value>(label: string, effect: () => Value): Promise<Value> {
     return new Promise((resolve) => {
       this.schedule(label, () => {
         if (this.alive) resolve(effect());
@@ -153,19 +155,19 @@ export class OrderedTable {
 
   apply(batch: readonly EngineWrite[]): void {
     for (const write of batch) {
-      const key = textOf(write.key);
+      const key = toTextKey(write.key);
       if (write.kind === 'put') this.put(key, [write.key, write.value]);
       else this.delete(key);
     }
   }
 
   slice(from: TextKey, to: TextKey): Pair[] {
-    return this.keys.slice(this.position(from), this.position(to)).map((key) => this.values.get(key)!);
+    return this.keys.slice(this.lowerBound(from), this.lowerBound(to)).map((key) => this.values.get(key)!);
   }
 
   /** Returns up to `count` pairs from the start of the range, in the range's direction. */
   firstPairs({ from, to, isBackwards }: EngineRange, count: number): Pair[] {
-    const [start, end] = [this.position(textOf(from)), this.position(textOf(to))];
+    const [start, end] = [this.lowerBound(toTextKey(from)), this.lowerBound(toTextKey(to))];
     const keys = isBackwards
       ? this.keys.slice(Math.max(start, end - count), end).reverse()
       : this.keys.slice(start, Math.min(end, start + count));
@@ -173,23 +175,23 @@ export class OrderedTable {
   }
 
   clone(): OrderedTable {
-    const copy = new OrderedTable();
-    for (const key of this.keys) copy.keys.push(key);
-    for (const [key, pair] of this.values) copy.values.set(key, pair);
-    return copy;
+    const cloned = new OrderedTable();
+    for (const key of this.keys) cloned.keys.push(key);
+    for (const [key, pair] of this.values) cloned.values.set(key, pair);
+    return cloned;
   }
 
   private put(key: TextKey, pair: Pair): void {
-    if (!this.values.has(key)) this.keys.splice(this.position(key), 0, key);
+    if (!this.values.has(key)) this.keys.splice(this.lowerBound(key), 0, key);
     this.values.set(key, pair);
   }
 
   private delete(key: TextKey): void {
-    if (this.values.delete(key)) this.keys.splice(this.position(key), 1);
+    if (this.values.delete(key)) this.keys.splice(this.lowerBound(key), 1);
   }
 
   /** How many keys are before `key`. */
-  private position(key: TextKey): number {
+  private lowerBound(key: TextKey): number {
     let low = 0;
     let high = this.keys.length;
     while (low < high) {
@@ -201,12 +203,12 @@ export class OrderedTable {
   }
 }
 
-function textOf(key: Buffer): TextKey {
+function toTextKey(key: Buffer): TextKey {
   return key.toString('latin1');
 }
 
 /** The caller may use its buffers again once the write has resolved. */
-function copyOf(batch: EngineBatch): EngineWrite[] {
+function copyBatch(batch: EngineBatch): EngineWrite[] {
   return Array.from(batch, (write): EngineWrite => {
     const key = Buffer.from(write.key);
     return write.kind === 'put'

@@ -7,26 +7,26 @@
 import { invariant } from '../../util/assert.js';
 
 /** Under way at once: where the disk is slow they wait for it side by side; where all is in memory more would only contend. */
-const READS_MAX = 4;
+const CONCURRENT_BATCHES_MAX = 4;
 /** A read takes at least so many keys before a second one begins beside it, ... */
-const KEYS_MIN = 8;
+const BATCH_KEYS_MIN = 8;
 /** ... and no more than so many, or one request of as many: whoever comes next waits that long. */
-const KEYS_MAX = 64;
+const BATCH_KEYS_MAX = 64;
 
 type Rows = readonly (Buffer | undefined)[];
 
-interface Asked {
+interface ReadRequest {
   readonly keys: readonly Buffer[];
   readonly resolve: (rows: Rows) => void;
-  readonly reject: (why: unknown) => void;
+  readonly reject: (error: unknown) => void;
 }
 
-export class ReadGatherer {
-  private waiting: Asked[] = [];
+export class ReadBatcher {
+  private waiting: ReadRequest[] = [];
   private waitingKeys = 0;
-  private underWay = 0;
+  private inFlight = 0;
   private scheduled = false;
-  private readonly drained: (() => void)[] = [];
+  private readonly drainCallbacks: (() => void)[] = [];
 
   /** `read` answers in the order asked; where it rejects, all that went together are rejected. */
   constructor(private readonly read: (keys: readonly Buffer[]) => Promise<Rows>) {}
@@ -35,7 +35,7 @@ export class ReadGatherer {
     return new Promise((resolve, reject) => {
       this.waiting.push({ keys, resolve, reject });
       this.waitingKeys += keys.length;
-      if (this.scheduled || this.underWay >= READS_MAX) return;
+      if (this.scheduled || this.inFlight >= CONCURRENT_BATCHES_MAX) return;
       this.scheduled = true;
       // Not at once: others ask in the same turn.
       queueMicrotask(() => {
@@ -47,44 +47,45 @@ export class ReadGatherer {
 
   /** Resolves when nothing is asked for any more. */
   async settled(): Promise<void> {
-    while (this.waiting.length + this.underWay > 0) {
-      await new Promise<void>((resolve) => this.drained.push(resolve));
+    while (this.waiting.length + this.inFlight > 0) {
+      await new Promise<void>((resolve) => this.drainCallbacks.push(resolve));
     }
   }
 
   private start(): void {
-    while (this.waiting.length > 0 && this.underWay < READS_MAX) void this.run(this.take());
+    while (this.waiting.length > 0 && this.inFlight < CONCURRENT_BATCHES_MAX) void this.run(this.takeBatch());
   }
 
-  private take(): readonly Asked[] {
-    const share = Math.ceil(this.waitingKeys / (READS_MAX - this.underWay));
-    const wanted = Math.min(KEYS_MAX, Math.max(KEYS_MIN, share));
+  private takeBatch(): readonly ReadRequest[] {
+    const share = Math.ceil(this.waitingKeys / (CONCURRENT_BATCHES_MAX - this.inFlight));
+    const keysMax = Math.min(BATCH_KEYS_MAX, Math.max(BATCH_KEYS_MIN, share));
     let count = 0;
     let keys = 0;
-    while (count < this.waiting.length && (count === 0 || keys + this.waiting[count]!.keys.length <= wanted))
+    while (count < this.waiting.length && (count === 0 || keys + this.waiting[count]!.keys.length <= keysMax))
       keys += this.waiting[count++]!.keys.length;
     this.waitingKeys -= keys;
-    const taken = this.waiting.slice(0, count);
+    const requests = this.waiting.slice(0, count);
     this.waiting = this.waiting.slice(count);
-    return taken;
+    return requests;
   }
 
-  private async run(asked: readonly Asked[]): Promise<void> {
-    this.underWay++;
+  private async run(requests: readonly ReadRequest[]): Promise<void> {
+    this.inFlight++;
     try {
-      const keys = asked.length === 1 ? asked[0]!.keys : asked.flatMap((each) => each.keys);
+      const keys = requests.length === 1 ? requests[0]!.keys : requests.flatMap((request) => request.keys);
       const rows = await this.read(keys);
       invariant(rows.length === keys.length, 'a row for each key', { rows: rows.length, keys: keys.length });
       let at = 0;
-      for (const { keys: own, resolve } of asked) {
-        resolve(rows.slice(at, at + own.length));
-        at += own.length;
+      for (const { keys: requestKeys, resolve } of requests) {
+        resolve(rows.slice(at, at + requestKeys.length));
+        at += requestKeys.length;
       }
-    } catch (why) {
-      for (const each of asked) each.reject(why);
+    } catch (error) {
+      for (const request of requests) request.reject(error);
     }
-    this.underWay--;
+    this.inFlight--;
     this.start();
-    if (this.waiting.length + this.underWay === 0) for (const resolve of this.drained.splice(0)) resolve();
+    if (this.waiting.length + this.inFlight === 0)
+      for (const resolve of this.drainCallbacks.splice(0)) resolve();
   }
 }

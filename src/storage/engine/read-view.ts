@@ -29,7 +29,7 @@ export interface UndoSpace {
   /** Whether the view may keep this many bytes of undo rows. If not, it expires. */
   mayHold(bytes: number): boolean;
   /** Lets the event loop run during a long batch. */
-  yieldTurn(): Promise<void>;
+  yieldToEventLoop(): Promise<void>;
   /** Called once, when the undo rows are no longer needed. The owner of the space deletes them. */
   release(): void;
 }
@@ -84,7 +84,7 @@ export class ReadViews {
     let undoBytes = 0;
     for (const keys of keysInGroups(batch)) {
       for (const view of views) {
-        for (const [key, value] of await view.undoRowsFor(keys)) {
+        for (const [key, value] of await view.buildUndoRows(keys)) {
           undoRows.push({ kind: 'put', key, value });
           undoBytes += key.length + value.length;
         }
@@ -93,7 +93,7 @@ export class ReadViews {
         await this.engine.write(undoRows, { ...options, sync: true });
         [undoRows, undoBytes] = [[], 0];
       }
-      if (keys.length === LOOKUP_ROWS) await views[0]!.undo.yieldTurn();
+      if (keys.length === LOOKUP_ROWS) await views[0]!.undo.yieldToEventLoop();
     }
     const withUndoRows: EngineBatch = {
       *[Symbol.iterator]() {
@@ -142,11 +142,13 @@ export class ReadView {
   }
 
   /** Returns the undo rows that must be written before these keys change. A failure here ends the view and never fails the write. */
-  async undoRowsFor(changed: readonly Buffer[]): Promise<readonly Row[]> {
+  async buildUndoRows(changed: readonly Buffer[]): Promise<readonly Row[]> {
     const keys = changed.filter((key) => this.isUnread(key));
     if (keys.length === 0 || this.failure !== undefined) return [];
     const undoKeys = keys.map((key) => this.undoKey(key));
-    const values = await this.engine.getMany(keys.concat(undoKeys)).catch((why: unknown) => this.end(why));
+    const values = await this.engine
+      .getMany(keys.concat(undoKeys))
+      .catch((error: unknown) => this.end(error));
     if (values === undefined || this.failure !== undefined) return [];
     const rows: Row[] = this.undoBytes === 0 ? [[this.undoKey(FENCE), ABSENT]] : [];
     for (const [i, undoKey] of undoKeys.entries()) {
@@ -196,8 +198,8 @@ export class ReadView {
       const rows = await iterator.next(count);
       if (this.failure !== undefined) throw this.failure;
       return { rows, end: rows.length === 0 ? range.to : keyAfter(rows.at(-1)![0]) };
-    } catch (why) {
-      if (!(why instanceof EngineReopened)) throw why;
+    } catch (error) {
+      if (!(error instanceof EngineReopened)) throw error;
     } finally {
       await iterator.close();
     }
@@ -213,9 +215,9 @@ export class ReadView {
     return Buffer.concat([this.undo.prefix, key]);
   }
 
-  private end(why: unknown): undefined {
+  private end(error: unknown): undefined {
     if (this.failure !== undefined) return;
-    this.failure = why;
+    this.failure = error;
     this.onEnd();
     this.undo.release();
   }

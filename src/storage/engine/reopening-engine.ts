@@ -24,13 +24,13 @@ import type {
   WriteOptions,
 } from './engine.js';
 
-export interface SteadyEngineParts {
+export interface ReopeningEngineDeps {
   readonly env: Pick<Env, 'after' | 'log'>;
   /** Opens the database; called again after each close. */
   open(): Promise<Engine>;
   freeBytes(): Promise<number>;
   /** What opening may need: it writes what the database's log holds into tables. */
-  readonly roomBytes: number;
+  readonly reopenFreeBytesMin: number;
 }
 
 /** The engine was reopened after the iterator was created. */
@@ -38,26 +38,26 @@ export class EngineReopened extends Error {
   override readonly name = 'EngineReopened';
 }
 
-const CHECK_MS = 100;
+const POLL_INTERVAL_MS = 100;
 
-export async function openSteadyEngine(parts: SteadyEngineParts): Promise<Engine> {
-  return new SteadyEngine(parts, await parts.open());
+export async function openReopeningEngine(deps: ReopeningEngineDeps): Promise<Engine> {
+  return new ReopeningEngine(deps, await deps.open());
 }
 
-class SteadyEngine implements Engine {
+class ReopeningEngine implements Engine {
   /** Set while the database is closed to be opened again: reads wait for it. */
   private opening: Promise<void> | undefined;
   /** Set from a write that found no room until the database can be written again. */
   private recovering: Promise<void> | undefined;
-  private turn: Promise<unknown> = Promise.resolve();
+  private operationQueue: Promise<unknown> = Promise.resolve();
   private generation = 0;
   /** The last operation of the newest batch that was acknowledged as synced: where it is, all of the batch is. */
-  private witness: Witness | undefined;
+  private lastSyncedWrite: LastSyncedWrite | undefined;
   private closed = false;
   private endPause: () => void = () => {};
 
   constructor(
-    private readonly parts: SteadyEngineParts,
+    private readonly deps: ReopeningEngineDeps,
     private engine: Engine,
   ) {}
 
@@ -72,11 +72,11 @@ class SteadyEngine implements Engine {
   }
 
   async write(batch: EngineBatch, options: WriteOptions): Promise<void> {
-    const passing = new PassingBatch(batch);
-    while (!(await this.attempt(passing, options))) {
+    const tracked = new LastWriteTracker(batch);
+    while (!(await this.tryWrite(tracked, options))) {
       if (options.whenFull === 'reject') throw new DiskFull('the disk is full');
     }
-    if (options.sync && passing.last !== undefined) this.witness = witnessOf(passing.last);
+    if (options.sync && tracked.last !== undefined) this.lastSyncedWrite = toLastSyncedWrite(tracked.last);
   }
 
   iterate(range: EngineRange): EngineIterator {
@@ -89,8 +89,8 @@ class SteadyEngine implements Engine {
         const { iterator, generation } = opened;
         try {
           if (generation === this.generation) return await iterator.next(count);
-        } catch (why) {
-          if (generation === this.generation) throw why;
+        } catch (error) {
+          if (generation === this.generation) throw error;
         }
         throw new EngineReopened('the engine was opened again under an iterator');
       },
@@ -100,20 +100,20 @@ class SteadyEngine implements Engine {
     };
   }
 
-  readonly sizeOf = async (range: EngineRange): Promise<number> => {
+  readonly approximateSize = async (range: EngineRange): Promise<number> => {
     while (this.opening !== undefined) await this.opening;
-    return (await this.engine.sizeOf?.(range)) ?? 0;
+    return (await this.engine.approximateSize?.(range)) ?? 0;
   };
 
   /** A compaction that runs out of space is handled like a write that does, except that it is not repeated. */
   readonly reclaimSpace = (scope: ReclaimScope): Promise<boolean> =>
-    this.inTurn(async () => {
+    this.runExclusive(async () => {
       if (this.recovering !== undefined || this.closed) return false;
       try {
         return (await this.engine.reclaimSpace?.(scope)) ?? false;
-      } catch (why) {
-        if (!isDiskFull(why)) throw why;
-        this.recoverFrom(why);
+      } catch (error) {
+        if (!isDiskFull(error)) throw error;
+        this.recoverFrom(error);
         return false;
       }
     });
@@ -138,45 +138,45 @@ class SteadyEngine implements Engine {
   }
 
   /** False where there was no room. */
-  private async attempt(batch: EngineBatch, options: WriteOptions): Promise<boolean> {
+  private async tryWrite(batch: EngineBatch, options: WriteOptions): Promise<boolean> {
     while (this.recovering !== undefined) {
       if (options.whenFull === 'reject') return false;
       await this.recovering;
     }
-    return this.inTurn(async () => {
+    return this.runExclusive(async () => {
       if (this.recovering !== undefined) return false;
       try {
         await this.engine.write(batch, options);
         return true;
-      } catch (why) {
-        if (!isDiskFull(why)) throw why;
-        this.recoverFrom(why);
+      } catch (error) {
+        if (!isDiskFull(error)) throw error;
+        this.recoverFrom(error);
         return false;
       }
     });
   }
 
   /** One write at a time: LevelDB would put a second one behind what is left of one that failed, where nobody can read it back. */
-  private inTurn<Result>(work: () => Promise<Result>): Promise<Result> {
-    const result = this.turn.then(work);
-    this.turn = result.catch(() => {});
+  private runExclusive<Result>(work: () => Promise<Result>): Promise<Result> {
+    const result = this.operationQueue.then(work);
+    this.operationQueue = result.catch(() => {});
     return result;
   }
 
   /** Writes of the same failure share one recovery. */
-  private recoverFrom(why: unknown): void {
+  private recoverFrom(reason: unknown): void {
     if (this.recovering !== undefined) return;
-    this.recovering = this.recover(this.generation, why);
+    this.recovering = this.recover(this.generation, reason);
     // The next write gets this error. Until then no caller may be waiting for the promise.
     this.recovering.catch(() => {});
   }
 
   /** Resolves when the database takes writes again. */
-  private async recover(generation: number, why: unknown): Promise<void> {
-    const { log } = this.parts.env;
-    log.warn('the engine found no room; its writes wait', { why: String(why) });
+  private async recover(generation: number, reason: unknown): Promise<void> {
+    const { log } = this.deps.env;
+    log.warn('the engine found no room; its writes wait', { why: String(reason) });
     while (this.generation === generation) {
-      await this.untilRoom();
+      await this.waitForSpace();
       if (this.closed) throw new DiskFull('closed while the disk was full');
       this.opening = this.reopen();
       await this.opening.finally(() => {
@@ -187,8 +187,8 @@ class SteadyEngine implements Engine {
     log.info('the engine was opened again and goes on', {});
   }
 
-  private async untilRoom(): Promise<void> {
-    while (!this.closed && (await this.parts.freeBytes()) < this.parts.roomBytes) await this.pause();
+  private async waitForSpace(): Promise<void> {
+    while (!this.closed && (await this.deps.freeBytes()) < this.deps.reopenFreeBytesMin) await this.pause();
   }
 
   /** Goes on until it is open: without it there are no reads. */
@@ -197,30 +197,30 @@ class SteadyEngine implements Engine {
     await this.engine.close();
     for (;;) {
       try {
-        this.engine = await this.parts.open();
+        this.engine = await this.deps.open();
         break;
-      } catch (why) {
-        if (this.closed || !isDiskFull(why)) throw why;
+      } catch (error) {
+        if (this.closed || !isDiskFull(error)) throw error;
         await this.pause();
       }
     }
-    await this.verify();
+    await this.verifyLastSyncedWrite();
   }
 
-  private async verify(): Promise<void> {
-    const { witness } = this;
-    if (witness === undefined) return;
-    const found = await this.engine.get(witness.key);
-    const { value, valueBytes } = witness;
-    const holds = found?.length === valueBytes && (value === undefined || found?.equals(value) === true);
-    invariant(holds, 'the engine lost a batch that it had acknowledged as synced', {
-      key: witness.key.toString('hex'),
+  private async verifyLastSyncedWrite(): Promise<void> {
+    const { lastSyncedWrite } = this;
+    if (lastSyncedWrite === undefined) return;
+    const found = await this.engine.get(lastSyncedWrite.key);
+    const { value, valueBytes } = lastSyncedWrite;
+    const matches = found?.length === valueBytes && (value === undefined || found?.equals(value) === true);
+    invariant(matches, 'the engine lost a batch that it had acknowledged as synced', {
+      key: lastSyncedWrite.key.toString('hex'),
     });
   }
 
   private pause(): Promise<void> {
     return new Promise((resolve) => {
-      const timer = this.parts.env.after(CHECK_MS, resolve);
+      const timer = this.deps.env.after(POLL_INTERVAL_MS, resolve);
       this.endPause = () => {
         timer.cancel();
         resolve();
@@ -229,7 +229,7 @@ class SteadyEngine implements Engine {
   }
 }
 
-interface Witness {
+interface LastSyncedWrite {
   readonly key: Buffer;
   /** Undefined: deleted. */
   readonly valueBytes: number | undefined;
@@ -237,10 +237,10 @@ interface Witness {
   readonly value: Buffer | undefined;
 }
 
-const WITNESS_BYTES_MAX = 4096;
+const VERIFIED_VALUE_BYTES_MAX = 4096;
 
 /** Remembers what it was that went by last. */
-class PassingBatch implements EngineBatch {
+class LastWriteTracker implements EngineBatch {
   last: EngineWrite | undefined;
 
   constructor(private readonly batch: EngineBatch) {}
@@ -253,9 +253,13 @@ class PassingBatch implements EngineBatch {
   }
 }
 
-function witnessOf(last: EngineWrite): Witness {
+function toLastSyncedWrite(last: EngineWrite): LastSyncedWrite {
   const { key } = last;
   if (last.kind === 'delete') return { key, valueBytes: undefined, value: undefined };
   const { value } = last;
-  return { key, valueBytes: value.length, value: value.length <= WITNESS_BYTES_MAX ? value : undefined };
+  return {
+    key,
+    valueBytes: value.length,
+    value: value.length <= VERIFIED_VALUE_BYTES_MAX ? value : undefined,
+  };
 }

@@ -21,38 +21,38 @@ export function rangeAfter(range: EngineRange, key: Buffer): EngineRange {
 }
 
 /** The next `count` rows, each as `make` keeps it; fewer only where the range ends. */
-export async function nextRows<Row>(
+export async function readNextRows<Row>(
   cursor: EngineIterator,
   count: number,
-  make: (key: Buffer, value: Buffer) => Row,
+  mapRow: (key: Buffer, value: Buffer) => Row,
 ): Promise<Row[]> {
   const rows: Row[] = [];
   while (rows.length < count) {
     const step = await cursor.next(Math.min(STEP_ROWS, count - rows.length));
     if (step.length === 0) break;
-    for (const [key, value] of step) rows.push(make(key, value));
+    for (const [key, value] of step) rows.push(mapRow(key, value));
   }
   return rows;
 }
 
 /** The first `count` rows of a range, or all of them. */
-export async function firstRows<Row>(
+export async function readFirstRows<Row>(
   engine: Pick<Engine, 'iterate'>,
   range: EngineRange,
   count: number,
-  make: (key: Buffer, value: Buffer) => Row,
+  mapRow: (key: Buffer, value: Buffer) => Row,
 ): Promise<Row[]> {
   const cursor = engine.iterate(range);
   try {
-    return await nextRows(cursor, count, make);
+    return await readNextRows(cursor, count, mapRow);
   } finally {
     await cursor.close();
   }
 }
 
-export function allRows(
+export function readAllRows(
   engine: Engine,
   range: EngineRange,
 ): Promise<(readonly [key: Buffer, value: Buffer])[]> {
-  return firstRows(engine, range, Number.POSITIVE_INFINITY, (key, value) => [key, value] as const);
+  return readFirstRows(engine, range, Number.POSITIVE_INFINITY, (key, value) => [key, value] as const);
 }

@@ -11,8 +11,8 @@ async function add(number: number): Promise<void> {
   try {
     await queue.add({ number }, { jobId: `letter-${number}` });
     console.log('added', number);
-  } catch (why) {
-    console.log('again', number, String(why));
+  } catch (error) {
+    console.log('again', number, String(error));
     await add(number);
   }
 }

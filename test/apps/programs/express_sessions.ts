@@ -65,9 +65,9 @@ while (cookies.length < Number(ROUNDS)) {
   const user = `user-${cookies.length}`;
   const response = await fetch(`${here}/${user}`);
   const cookie = response.headers.getSetCookie()[0]?.split(';')[0] ?? '';
-  const answers = [await response.text(), await whoIs(there!, cookie), await whoIs(here!, cookie)];
-  if (answers.every((answer) => answer === user)) console.log('round', cookies.push(cookie));
-  else console.log('again', answers.join(', '));
+  const replies = [await response.text(), await whoIs(there!, cookie), await whoIs(here!, cookie)];
+  if (replies.every((reply) => reply === user)) console.log('round', cookies.push(cookie));
+  else console.log('again', replies.join(', '));
 }
 for (const [number, cookie] of cookies.entries()) {
   const user = await whoIs(there!, cookie);

@@ -11,8 +11,8 @@ async function add(queue: Queue, number: number): Promise<void> {
   try {
     await queue.enqueue('letters', 'double', [number]);
     console.log('added', number);
-  } catch (why) {
-    console.log('again', number, String(why));
+  } catch (error) {
+    console.log('again', number, String(error));
     await add(queue, number);
   }
 }

@@ -10,13 +10,13 @@ import { FIXTURES, RELEASES, readContents } from './contents.js';
 
 for (const [at, release] of RELEASES.entries()) {
   test(`the data directory of release ${at + 1} opens on new ports with all its data`, async (t) => {
-    const folder = await mkdtemp(join(tmpdir(), 'talus-released-'));
-    const cluster = await TalusCluster.prepare({ folder, nodes: 1 });
+    const directory = await mkdtemp(join(tmpdir(), 'talus-released-'));
+    const cluster = await TalusCluster.prepare({ directory, nodes: 1 });
     t.after(async () => {
       await cluster.stop();
-      await rm(folder, { recursive: true, force: true });
+      await rm(directory, { recursive: true, force: true });
     });
-    const unpacked = await run('tar', ['-xzf', join(FIXTURES, `${release}.tar.gz`), '-C', folder]);
+    const unpacked = await run('tar', ['-xzf', join(FIXTURES, `${release}.tar.gz`), '-C', directory]);
     assert.equal(unpacked.code, 0, unpacked.stderr);
     await cluster.launch();
     const client = await cluster.connect();

@@ -47,7 +47,7 @@ try {
     '--owner=0',
     '--group=0',
     '-C',
-    cluster.folder,
+    cluster.directory,
     'data',
   ]);
   writeFileSync(

@@ -6,7 +6,7 @@
 import { crc32c } from '@node-rs/crc32';
 import { CLUSTER_CLOCK_LEVEL } from '../../../src/cluster/features.js';
 import type { NodeSlot } from '../../../src/node/node-slot.js';
-import { decodeMembershipStep } from '../../../src/raft/membership.js';
+import { decodeMembershipChange } from '../../../src/raft/membership.js';
 import { type CommandEntry, decodeEntry } from '../../../src/slot/model/log-entry.js';
 import type { BinlogEntry } from '../../../src/storage/binlog/binlog.js';
 import { mayBeBornLate } from './peek.js';
@@ -60,7 +60,7 @@ export class Applied {
   snapshotInstalled(ownerId: number, slot: NodeSlot): void {
     const { groupId } = slot.descriptor;
     const key = placeOf(ownerId, slot);
-    const { index, term } = slot.appliedTo;
+    const { index, term } = slot.appliedPosition;
     // What was applied ahead of it and committed nowhere may go.
     const before = this.positions.get(key) ?? 0;
     if (index <= before)
@@ -103,21 +103,21 @@ export class Applied {
     const entry = kind === 'command' ? decodeEntry(data) : undefined;
     const timeMs = entry?.timeMs ?? before;
     // Only an entry without commands may set slot time back (src/slot/clock-correction.ts).
-    const mayStepBack = entry?.groups.length === 0 && entry.rules >= CLUSTER_CLOCK_LEVEL;
+    const mayStepBack = entry?.bodies.length === 0 && entry.featureLevel >= CLUSTER_CLOCK_LEVEL;
     if (timeMs < before && !mayStepBack)
       this.tell.fail(`group ${groupId}: slot time goes back from ${before} to ${timeMs} at entry ${index}`);
     list.push({ term, timeMs, checksum });
     if (kind === 'configuration') this.countStep(data);
     if (entry === undefined) return;
-    if (entry.groups.length === 0) this.tell.counted('clock entry logged');
-    const [first] = entry.groups;
-    if (first?.kind === 'step' && first.step.kind === 'split')
-      this.splits.set(first.step.newSlot.groupId, timeMs);
+    if (entry.bodies.length === 0) this.tell.counted('clock entry logged');
+    const [first] = entry.bodies;
+    if (first?.kind === 'step' && first.command.kind === 'split')
+      this.splits.set(first.command.newSlot.groupId, timeMs);
     this.firstApplied(entry, groupId);
   }
 
   private countStep(data: Buffer): void {
-    const step = decodeMembershipStep(data);
+    const step = decodeMembershipChange(data);
     if (step.kind === 'enterJoint') this.tell.counted('joint entered');
     if (step.kind === 'leaveJoint' || step.kind === 'alone') return;
     const kinds = step.operations.map(({ kind }) => kind);

@@ -4,7 +4,7 @@
 
 import type { NodeSettings } from '../../../src/node/config/settings.js';
 import type { NodeSlot } from '../../../src/node/node-slot.js';
-import { releasedBy } from '../../../src/slot/model/internal-commands.js';
+import { releasedTxnId } from '../../../src/slot/model/internal-commands.js';
 import type { Owner } from '../scheduler.js';
 import { leaderRole, queuedEntries, raftState, settledIndex, tailBytes } from './peek.js';
 import type { Tell } from './tell.js';
@@ -42,7 +42,7 @@ export class Bounds {
         slot,
         'requests',
         outstanding,
-        outstandingRequestsMax + slot.state.locks.ending.size + formerReleases(slot),
+        outstandingRequestsMax + slot.state.locks.releasing.size + formerReleases(slot),
       );
     // Of an async group also those that are written.
     const copies = slot.descriptor.isAsync ? 2 : 1;
@@ -76,7 +76,7 @@ function formerReleases(slot: NodeSlot): number {
     .filter(({ term }) => !slot.isLeader || term !== slot.raft.term)
     .flatMap(({ writes }) => writes)
     .filter(
-      ({ state, request: { group } }) =>
-        state === 'logged' && group.kind === 'step' && releasedBy(group.step),
+      ({ state, request: { body } }) =>
+        state === 'logged' && body.kind === 'step' && releasedTxnId(body.command),
     ).length;
 }

@@ -12,7 +12,7 @@ import type { NodeSlot } from '../../../src/node/node-slot.js';
 import type { RaftLog } from '../../../src/raft/log.js';
 import type { Entry } from '../../../src/raft/message.js';
 import { decodeEntry } from '../../../src/slot/model/log-entry.js';
-import { writtenCommands } from '../../../src/slot/model/request-body-codec.js';
+import { bodyToCommands } from '../../../src/slot/model/request-body-codec.js';
 import { wordOf } from '../async-workload.js';
 import type { Fate } from '../history.js';
 import { raftState } from './peek.js';
@@ -44,7 +44,7 @@ export class CutWrites {
   /** By `group/term`. */
   private readonly led = new Map<string, Leadership>();
   private readonly acknowledged = new Set<string>();
-  private readonly refused = new Set<string>();
+  private readonly rejected = new Set<string>();
   private readonly seen = new WeakMap<NodeSlot, Seen>();
   private readonly losses = new Map<number, Losses>();
 
@@ -57,7 +57,7 @@ export class CutWrites {
   settled(words: readonly string[], fate: Fate): void {
     for (const word of words) {
       if (fate === 'done') this.acknowledged.add(word);
-      if (fate === 'refused') this.refused.add(word);
+      if (fate === 'refused') this.rejected.add(word);
     }
   }
 
@@ -77,7 +77,7 @@ export class CutWrites {
   /** All that a node may have lost is decided by now. */
   judgeCounts(ownerId: number, node: Node): void {
     const { writes: lost, doubtful } = this.lossesOf(ownerId);
-    const { writes } = node.replicas.cuts;
+    const { writes } = node.replicas.lostWriteStats;
     if (writes < lost || writes > lost + doubtful)
       this.tell.fail(
         `process ${ownerId} counts ${writes} writes cut, ${lost} were, ${doubtful} are in doubt`,
@@ -105,7 +105,7 @@ export class CutWrites {
   }
 
   private judgeWord(word: string, isCommitted: boolean, left: Set<string>): void {
-    if (isCommitted && this.refused.has(word)) this.tell.fail(`${word} was refused, and is in the log`);
+    if (isCommitted && this.rejected.has(word)) this.tell.fail(`${word} was refused, and is in the log`);
     if (left.delete(word) && !isCommitted) this.tell.counted('acknowledged async writes lost');
   }
 
@@ -159,7 +159,7 @@ export class CutWrites {
 }
 
 function commandsOf({ data }: Entry): readonly (readonly Buffer[])[] {
-  return decodeEntry(data).groups.flatMap(writtenCommands);
+  return decodeEntry(data).bodies.flatMap(bodyToCommands);
 }
 
 function wordsOf(entry: Entry): readonly string[] {

@@ -2,11 +2,11 @@
  * Equal replicas, byte for byte: what each node's engine holds of a group after a checkpoint, compared; and nothing else in it.
  */
 import type { NodeSlot } from '../../../src/node/node-slot.js';
-import { PartedEngine } from '../../../src/slot/engine/range-mapped-engine.js';
+import { RangeMappedEngine } from '../../../src/slot/engine/range-mapped-engine.js';
 import { metaKey, nodeAreaRange, parseNodeKey, stateRange } from '../../../src/slot/model/key-encoding.js';
-import { sealedRows } from '../../../src/storage/engine/checksum-engine.js';
+import { withChecksums } from '../../../src/storage/engine/checksum-engine.js';
 import type { Engine, EngineRange } from '../../../src/storage/engine/engine.js';
-import { allRows } from '../../../src/storage/engine/rows.js';
+import { readAllRows } from '../../../src/storage/engine/rows.js';
 import type { SimMachine } from '../sim-machine.js';
 import type { World } from '../world.js';
 
@@ -42,12 +42,12 @@ function isPage(hexKey: string): boolean {
 
 async function checkpointAll(machine: SimMachine): Promise<void> {
   const { checkpointer } = machine.node!;
-  await checkpointer.round();
+  await checkpointer.runRound();
   // What was frozen before this call may be older than what is asked for.
   for (let round = 0; round < GARBAGE_ROUNDS_MAX; round++) {
-    await checkpointer.round();
+    await checkpointer.runRound();
     const garbage = await read(machine.engine, nodeAreaRange('garbage'));
-    const reclaiming = [...machine.node!.replicas.all].some(({ state }) => state.pages.mayHaveLeftovers);
+    const reclaiming = [...machine.node!.replicas.all].some(({ state }) => state.pages.mayHaveGarbage);
     if (garbage.length === 0 && !reclaiming) return;
   }
   throw new Error(`machine ${machine.number}: garbage is never cleared`);
@@ -70,7 +70,7 @@ async function nothingElse(machine: SimMachine): Promise<void> {
   const pointers = await read(engine, nodeAreaRange('state'));
   const states = pointers.map(([, value]) => value.readUInt32BE());
   const everything = { from: stateRange(1).from, to: Buffer.alloc(STATE_ID_BYTES + 1, 0xff) };
-  const rows = await allRows(sealedRows(engine), everything);
+  const rows = await readAllRows(withChecksums(engine), everything);
   let known = 0;
   for (const stateId of states) known += (await read(engine, stateRange(stateId))).length;
   if (rows.length !== known) {
@@ -89,7 +89,7 @@ async function nothingElse(machine: SimMachine): Promise<void> {
 }
 
 async function read(engine: Engine, range: EngineRange): Promise<(readonly [Buffer, Buffer])[]> {
-  return allRows(await PartedEngine.open(sealedRows(engine)), range);
+  return readAllRows(await RangeMappedEngine.open(withChecksums(engine)), range);
 }
 
 function mustEqual(

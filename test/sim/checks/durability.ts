@@ -8,7 +8,7 @@
 import type { NodeSlot } from '../../../src/node/node-slot.js';
 import type { Configuration, MemberId, Message } from '../../../src/raft/message.js';
 import { quorumVote } from '../../../src/raft/quorum.js';
-import { nodeOf } from '../../../src/slot/model/replica-descriptor.js';
+import { nodeIdOf } from '../../../src/slot/model/replica-descriptor.js';
 import type { SimFiles } from '../sim-files.js';
 import type { DurableImage, DurableLog } from './durable-image.js';
 import { durableIndex, raftState } from './peek.js';
@@ -39,7 +39,7 @@ export class Durability {
     // One event may commit first and then append the next configuration, which is in force from there on.
     const before = this.configurations.get(slot) ?? configuration;
     if ([before, configuration].some((each) => quorumVote(each, holds) === 'won')) return;
-    const where = configuration.voters.filter(holds).map(nodeOf).join(', ');
+    const where = configuration.voters.filter(holds).map(nodeIdOf).join(', ');
     this.tell.fail(
       `group ${groupId}: entry ${index} of term ${term} is committed, on disk only at [${where}]`,
     );
@@ -63,8 +63,8 @@ export class Durability {
     const log = this.logOf(memberId, groupId);
     const { term, votedFor, log: own } = raftState(slot);
     const checkpoint = this.checkpoints.get(`${memberId}/${groupId}`) ?? 0;
-    if (slot.appliedTo.index < checkpoint)
-      this.fail(groupId, memberId, `opened at ${slot.appliedTo.index}, its engine holds ${checkpoint}`);
+    if (slot.appliedPosition.index < checkpoint)
+      this.fail(groupId, memberId, `opened at ${slot.appliedPosition.index}, its engine holds ${checkpoint}`);
     if (log === undefined) return;
     const { hardState } = log;
     const forgot =
@@ -108,11 +108,11 @@ export class Durability {
   }
 
   private logOf(member: MemberId, groupId: number): DurableLog | undefined {
-    const disk = this.disks().find(({ nodeId }) => nodeId === nodeOf(member));
+    const disk = this.disks().find(({ nodeId }) => nodeId === nodeIdOf(member));
     return disk?.image.logOf(disk.files, groupId, member);
   }
 
-  private fail(groupId: number, member: MemberId, why: string): void {
-    this.tell.fail(`group ${groupId}, node ${nodeOf(member)}: ${why}`);
+  private fail(groupId: number, member: MemberId, reason: string): void {
+    this.tell.fail(`group ${groupId}, node ${nodeIdOf(member)}: ${reason}`);
   }
 }

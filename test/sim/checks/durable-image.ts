@@ -7,10 +7,10 @@
 import { decodeDescriptor } from '../../../src/slot/model/replica-descriptor.js';
 import { decodeRecord, parseFrame, type StoredRecord } from '../../../src/storage/binlog/record.js';
 import {
-  BINLOG_FOLDER,
+  BINLOG_DIRECTORY,
   decodeSegmentHeader,
+  parseSegmentName,
   SEGMENT_HEADER_BYTES,
-  segmentOfName,
 } from '../../../src/storage/binlog/segment.js';
 import type { SimFiles } from '../sim-files.js';
 
@@ -112,10 +112,10 @@ export class DurableImage {
 
 /** Oldest first. */
 function segmentsOf(files: SimFiles): (readonly [number, Buffer])[] {
-  const prefix = `${BINLOG_FOLDER}/`;
+  const prefix = `${BINLOG_DIRECTORY}/`;
   const segments: (readonly [number, Buffer])[] = [];
   for (const [path, { durable }] of files.durable) {
-    const segment = path.startsWith(prefix) ? segmentOfName(path.slice(prefix.length)) : undefined;
+    const segment = path.startsWith(prefix) ? parseSegmentName(path.slice(prefix.length)) : undefined;
     if (segment !== undefined) segments.push([segment, durable]);
   }
   return segments.sort(([a], [b]) => a - b);

@@ -4,12 +4,17 @@
  * The ranges are tracked here independently of the nodes: they start as the table was created, and change with the splits and merges in the logs.
  */
 import type { Topology } from '../../../src/cluster/topology.js';
-import { findRow } from '../../../src/commands/core/command-table.js';
+import { lookupCommand } from '../../../src/commands/core/command-table.js';
 import { stateMachine } from '../../../src/scripting/state-machine.js';
-import type { Step } from '../../../src/slot/model/internal-commands.js';
+import type { InternalCommand } from '../../../src/slot/model/internal-commands.js';
 import type { CommandEntry } from '../../../src/slot/model/log-entry.js';
-import { hasKey, type Interval, isSame, textOf } from '../../../src/slot/model/position.js';
-import { type Group, keysOf } from '../../../src/slot/model/request-body.js';
+import {
+  containsKey,
+  formatInterval,
+  type Interval,
+  isSameInterval,
+} from '../../../src/slot/model/position.js';
+import { keysOfBody, type RequestBody } from '../../../src/slot/model/request-body.js';
 import { intervalOf } from '../../../src/slot/model/table-layout.js';
 import type { Tell } from './tell.js';
 
@@ -31,32 +36,34 @@ export class KeyRanges {
   }
 
   /** Called once for each entry, when a replica applies it first. */
-  applied(groupId: number, { groups }: CommandEntry): void {
-    for (const group of groups) {
-      this.check(groupId, this.ranges.get(groupId), keysOf(group, stateMachine), 'logged');
-      if (group.kind === 'step') this.follow(groupId, group.step);
+  applied(groupId: number, { bodies }: CommandEntry): void {
+    for (const group of bodies) {
+      this.check(groupId, this.ranges.get(groupId), keysOfBody(group, stateMachine), 'logged');
+      if (group.kind === 'step') this.follow(groupId, group.command);
     }
   }
 
   /** Called when a replica runs a read. A follower may lag behind a split, so reads are checked against the range that it has applied. */
-  read(groupId: number, range: Interval, group: Group): void {
+  read(groupId: number, range: Interval, group: RequestBody): void {
     // A waiting BLMOVE reads only its source.
     const argv = group.kind === 'lone' ? group.commands[0] : undefined;
-    const awaited = argv && findRow(argv)?.waits?.keys?.(argv);
-    this.check(groupId, range, awaited ?? keysOf(group, stateMachine), 'read');
+    const awaited = argv && lookupCommand(argv)?.blocking?.keys?.(argv);
+    this.check(groupId, range, awaited ?? keysOfBody(group, stateMachine), 'read');
   }
 
   private check(groupId: number, range: Interval | undefined, keys: readonly Buffer[], did: string): void {
-    const foreign = range && keys.find((key) => !hasKey(range, key));
+    const foreign = range && keys.find((key) => !containsKey(range, key));
     if (foreign !== undefined)
-      this.tell.fail(`group ${groupId} ${did} key ${foreign}, which is outside its range ${textOf(range!)}`);
+      this.tell.fail(
+        `group ${groupId} ${did} key ${foreign}, which is outside its range ${formatInterval(range!)}`,
+      );
   }
 
-  private follow(groupId: number, step: Step): void {
+  private follow(groupId: number, step: InternalCommand): void {
     const range = this.ranges.get(groupId);
-    if (step.kind === 'initialRange' && !isSame(step.interval, range))
+    if (step.kind === 'initialRange' && !isSameInterval(step.interval, range))
       this.tell.fail(
-        `group ${groupId} logged the initial range ${textOf(step.interval)}, which is not its own`,
+        `group ${groupId} logged the initial range ${formatInterval(step.interval)}, which is not its own`,
       );
     if (step.kind === 'split') this.ranges.set(step.newSlot.groupId, step.newSlot.interval);
     if (step.kind === 'split' || step.kind === 'merge') this.ranges.set(groupId, step.interval);

@@ -21,7 +21,7 @@ export class Leases {
     const { groupId } = slot.descriptor;
     const { term } = slot.status;
     const newest = this.newestTerms.get(groupId) ?? 0;
-    if (newest > term && slot.raft.leaseHolds(clockMs(slot)))
+    if (newest > term && slot.raft.hasValidLease(clockMs(slot)))
       this.tell.fail(`group ${groupId}: a lease of term ${term} holds, and term ${newest} has a leader`);
   }
 }

@@ -5,7 +5,7 @@
  * nothing is tried again that may have been logged. One that was refused is never in it.
  */
 import type { CommandEntry } from '../../../src/slot/model/log-entry.js';
-import { writtenCommands } from '../../../src/slot/model/request-body-codec.js';
+import { bodyToCommands } from '../../../src/slot/model/request-body-codec.js';
 import type { Fate } from '../history.js';
 import type { Tell } from './tell.js';
 
@@ -14,15 +14,14 @@ const WORD = /^c\d+s\d+[.-]\d+/;
 
 export class Ledger {
   private readonly logged = new Set<string>();
-  private readonly refused = new Set<string>();
+  private readonly rejected = new Set<string>();
 
   constructor(private readonly tell: Tell) {}
 
   /** An entry was applied for the first time anywhere. */
   applied(entry: CommandEntry): void {
-    for (const group of entry.groups) {
-      for (const argv of writtenCommands(group))
-        for (const word of wordsOf(argv.map(latin1))) this.take(word);
+    for (const group of entry.bodies) {
+      for (const argv of bodyToCommands(group)) for (const word of wordsOf(argv.map(latin1))) this.take(word);
     }
   }
 
@@ -31,7 +30,7 @@ export class Ledger {
     if (fate === 'unknown') return;
     for (const word of wordsOf(argv)) {
       const logged = this.logged.has(word);
-      if (fate === 'refused') this.refused.add(word);
+      if (fate === 'refused') this.rejected.add(word);
       if (fate === 'refused' && logged) this.tell.fail(`${word} was refused, and is in the log`);
       if (fate === 'done' && !logged) this.tell.fail(`${word} was acknowledged, and is not in the log`);
     }
@@ -39,7 +38,7 @@ export class Ledger {
 
   private take(word: string): void {
     if (this.logged.has(word)) this.tell.fail(`${word} is in the log twice`);
-    if (this.refused.has(word)) this.tell.fail(`${word} was refused, and got into the log`);
+    if (this.rejected.has(word)) this.tell.fail(`${word} was refused, and got into the log`);
     this.logged.add(word);
   }
 }

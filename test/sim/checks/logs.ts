@@ -126,7 +126,7 @@ export class Logs {
   private seenOf(slot: NodeSlot, log: RaftLog): Seen | undefined {
     const before = this.seen.get(slot);
     if (before !== undefined) return before;
-    const firstSeen = Math.min(log.memoryFirst - 1, log.lastIndex);
+    const firstSeen = Math.min(log.firstCachedIndex - 1, log.lastIndex);
     const term = firstSeen === 0 ? 0 : log.term(firstSeen);
     if (mayBeBornLate(slot) && term) this.groupOf(slot).bornAt(firstSeen, term);
     const hash = term === undefined ? undefined : this.groupOf(slot).hashAt(firstSeen, term);
@@ -233,8 +233,8 @@ export class Logs {
       this.fail(slot, `leads term ${term} without entry ${end}, which was committed before`);
   }
 
-  private fail(slot: NodeSlot, why: string): void {
-    this.tell.fail(`group ${slot.descriptor.groupId}, member ${slot.descriptor.memberId}: ${why}`);
+  private fail(slot: NodeSlot, reason: string): void {
+    this.tell.fail(`group ${slot.descriptor.groupId}, member ${slot.descriptor.memberId}: ${reason}`);
   }
 }
 

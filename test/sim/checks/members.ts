@@ -3,13 +3,13 @@
  */
 
 import type { Topology } from '../../../src/cluster/topology.js';
-import { desiredOf } from '../../../src/node/topology/members.js';
+import { desiredMemberIds } from '../../../src/node/topology/members.js';
 import type { MemberId } from '../../../src/raft/message.js';
-import { nodeOf } from '../../../src/slot/model/replica-descriptor.js';
+import { nodeIdOf } from '../../../src/slot/model/replica-descriptor.js';
 import type { Tell } from './tell.js';
 
 interface Given {
-  wished: ReadonlySet<MemberId>;
+  desired: ReadonlySet<MemberId>;
   readonly gone: Set<MemberId>;
 }
 
@@ -24,18 +24,18 @@ export class Members {
     if (topology === undefined || topology.epoch <= this.epoch) return;
     this.epoch = topology.epoch;
     for (const { groups } of topology.tables) {
-      for (const group of groups) this.wished(group.groupId, new Set(desiredOf(group)));
+      for (const group of groups) this.desired(group.groupId, new Set(desiredMemberIds(group)));
     }
   }
 
-  wished(groupId: number, wished: ReadonlySet<MemberId>): void {
-    const given = this.groups.get(groupId) ?? { wished, gone: new Set() };
+  desired(groupId: number, desired: ReadonlySet<MemberId>): void {
+    const given = this.groups.get(groupId) ?? { desired, gone: new Set() };
     this.groups.set(groupId, given);
-    for (const member of given.wished) if (!wished.has(member)) given.gone.add(member);
-    for (const member of wished) {
+    for (const member of given.desired) if (!desired.has(member)) given.gone.add(member);
+    for (const member of desired) {
       if (given.gone.has(member))
-        this.tell.fail(`group ${groupId}: a member of node ${nodeOf(member)} is wished again as ${member}`);
+        this.tell.fail(`group ${groupId}: a member of node ${nodeIdOf(member)} is wished again as ${member}`);
     }
-    given.wished = wished;
+    given.desired = desired;
   }
 }

@@ -12,7 +12,7 @@ import type { Message } from '../../../src/raft/message.js';
 import { decodeClockMessage } from '../../../src/rpc/codec/clock-codec.js';
 import { decodeHeartbeat } from '../../../src/rpc/codec/heartbeat-codec.js';
 import type { RaftCodec } from '../../../src/rpc/codec/raft-codec.js';
-import type { Lane } from '../../../src/rpc/transport/transport.js';
+import type { StreamKind } from '../../../src/rpc/transport/transport.js';
 import { decodeSnapshotAck, decodeSnapshotMessage } from '../../../src/slot/snapshot/codec.js';
 import type { Owner } from '../scheduler.js';
 import { Applied } from './applied.js';
@@ -44,7 +44,7 @@ export interface OracleParts {
   readonly said?: (groupId: number, message: Message) => void;
 }
 
-const RAFT_LANES: ReadonlySet<Lane> = new Set(['control', 'sync', 'ack']);
+const RAFT_LANES: ReadonlySet<StreamKind> = new Set(['control', 'sync', 'ack']);
 
 export class Oracles {
   readonly ledger: Ledger;
@@ -110,7 +110,7 @@ export class Oracles {
   }
 
   /** A message leaves a node. */
-  sent(lane: Lane, bytes: Buffer): void {
+  sent(lane: StreamKind, bytes: Buffer): void {
     const { tell } = this.parts;
     if (lane === 'snapshot') tell.counted(`snapshot ${decodeSnapshotMessage(bytes).kind}`);
     if (lane === 'snapshotAck') tell.counted(`snapshot ${decodeSnapshotAck(bytes).kind}`);

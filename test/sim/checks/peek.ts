@@ -5,9 +5,9 @@
  */
 import type { NodeSlot } from '../../../src/node/node-slot.js';
 import type { Leader } from '../../../src/raft/leader.js';
-import type { State } from '../../../src/raft/state.js';
+import type { RaftState } from '../../../src/raft/state.js';
 
-export function raftState({ raft }: NodeSlot): State {
+export function raftState({ raft }: NodeSlot): RaftState {
   return raft['state'];
 }
 
@@ -23,7 +23,7 @@ export function durableIndex(slot: NodeSlot): number {
 
 /** Bytes of entries held in memory. */
 export function tailBytes(slot: NodeSlot): number {
-  return raftState(slot).log['tail'].bytes;
+  return raftState(slot).log['cache'].bytes;
 }
 
 export function isLoading(slot: NodeSlot): boolean {
@@ -36,7 +36,7 @@ export function queuedEntries(slot: NodeSlot): number {
 
 /** Committed and applied; in a quorum group all that is applied is. */
 export function settledIndex(slot: NodeSlot): number {
-  return slot.descriptor.isAsync ? raftState(slot).log.appliedIndex : slot.appliedTo.index;
+  return slot.descriptor.isAsync ? raftState(slot).log.appliedIndex : slot.appliedPosition.index;
 }
 
 /** It got what came before from others: where nobody was there before it, a split made the group, with a log that begins there. */

@@ -31,7 +31,7 @@ export class Reads {
   }
 
   /** Its index is that of the state. */
-  answeredAtOnce({ appliedTo: { index }, descriptor: { groupId } }: NodeSlot): void {
+  repliedAtOnce({ appliedPosition: { index }, descriptor: { groupId } }: NodeSlot): void {
     const floor = this.committedTo(groupId);
     if (index < floor)
       this.tell.fail(`group ${groupId}: a read at ${index} was asked when ${floor} was committed`);

@@ -2,16 +2,16 @@
  * A slot's copy on a disk, and what the copies that are up make of it in a moment: elections, replication, commit and changes of members, as Raft
  * has them, without messages. Configurations and the leader's next step are those of the program.
  */
-import { planMembers } from '../../../src/node/topology/membership-plan.js';
+import { planMembershipStep } from '../../../src/node/topology/membership-plan.js';
 import {
-  aloneWith,
-  configurationAfter,
+  applyConfigurationEntry,
   emptyConfiguration,
-  encodeMembershipStep,
+  encodeMembershipChange,
   isJoint,
   isVoter,
   membersOf,
-  planMembership,
+  planMembershipChange,
+  singleVoterConfiguration,
 } from '../../../src/raft/membership.js';
 import type { Configuration, MemberId } from '../../../src/raft/message.js';
 import type { Random } from '../../../src/runtime/random.js';
@@ -68,13 +68,13 @@ export class Copy {
   goOnAlone(): void {
     this.commit = this.log.length;
     this.term++;
-    this.append({ key: '', configuration: aloneWith(this.member) });
+    this.append({ key: '', configuration: singleVoterConfiguration(this.member) });
     this.commit = this.log.length;
   }
 }
 
 export interface Moment {
-  readonly dice: Random;
+  readonly rng: Random;
   /** What is written, if there is a leader. */
   readonly key: string;
   /** Undefined: the topology doesn't know the group. */
@@ -89,7 +89,7 @@ export function step(copies: readonly Copy[], moment: Moment): void {
   for (const copy of copies) copy.isLeader = copy === leader;
   if (leader === undefined) return;
   if (moment.key !== '') leader.append({ key: moment.key });
-  for (const copy of copies) if (copy !== leader) receive(copy, leader, moment.dice);
+  for (const copy of copies) if (copy !== leader) receive(copy, leader, moment.rng);
   const before = leader.commit;
   leader.commit = Math.max(before, committed(leader, copies));
   for (const { key } of leader.log.slice(before, leader.commit)) if (key !== '') moment.acknowledged(key);
@@ -119,16 +119,16 @@ function isQuorum({ voters, votersOutgoing }: Configuration, has: (id: MemberId)
 }
 
 /** A follower may be a little late, but never loses what it has in common with its leader. */
-function receive(copy: Copy, leader: Copy, dice: Random): void {
+function receive(copy: Copy, leader: Copy, rng: Random): void {
   if (!membersOf(leader.configuration).includes(copy.member)) return;
   // A newcomer needs all data, which takes a while.
-  if (copy.log.length === 0 && !isVoter(leader.configuration, copy.member) && dice.below(COPYING) > 0) return;
+  if (copy.log.length === 0 && !isVoter(leader.configuration, copy.member) && rng.below(COPYING) > 0) return;
   copy.term = leader.term;
   if (copy.log.length === 0) copy.initial = leader.initial;
   let common = 0;
   while (common < copy.log.length && copy.log[common] === leader.log[common]) common++;
-  const isLate = dice.below(3) === 0;
-  const length = isLate ? Math.max(common, leader.log.length - dice.below(3)) : leader.log.length;
+  const isLate = rng.below(3) === 0;
+  const length = isLate ? Math.max(common, leader.log.length - rng.below(3)) : leader.log.length;
   copy.log = leader.log.slice(0, length);
   copy.commit = Math.max(copy.commit, Math.min(leader.commit, length));
 }
@@ -152,18 +152,18 @@ function changeMembers(
   const { configuration, log, commit } = leader;
   const isUnderWay = log.slice(commit).some((entry) => entry.configuration !== undefined);
   if (desired === undefined || isUnderWay || log[commit - 1]?.term !== leader.term) return;
-  const change = (from: Parameters<typeof planMembership>[1]): void => {
-    const plan = planMembership(configuration, from);
+  const change = (from: Parameters<typeof planMembershipChange>[1]): void => {
+    const plan = planMembershipChange(configuration, from);
     if (plan.kind === 'planned')
       leader.append({
         key: '',
-        configuration: configurationAfter(configuration, encodeMembershipStep(plan.step)),
+        configuration: applyConfigurationEntry(configuration, encodeMembershipChange(plan.step)),
       });
   };
   if (isJoint(configuration)) return change({ add: [], addLearners: [], remove: [], transition: 'auto' });
-  const next = planMembers({
+  const next = planMembershipStep({
     ...{ self: leader.member, configuration, desired, lastIndex: log.length, transferring: false },
-    mayHandOver: true,
+    mayTransfer: true,
     peers: copies
       .filter((copy) => copy !== leader && copy.term === leader.term)
       .map(({ member: id, log: { length: match } }) => {

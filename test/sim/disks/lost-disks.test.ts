@@ -14,6 +14,6 @@ const FOUND = [1024, 1108];
 test(`${SEEDS} clusters that lose disks serve in the end what was left of their data`, async () => {
   const failures: string[] = [];
   for (const seed of [...Array.from({ length: SEEDS }, (_, at) => at + 1), ...FOUND])
-    await loseDisks(seed).catch((why: Error) => void failures.push(`seed ${seed}: ${why.message}`));
+    await loseDisks(seed).catch((reason: Error) => void failures.push(`seed ${seed}: ${reason.message}`));
   assert.deepEqual(failures, []);
 });

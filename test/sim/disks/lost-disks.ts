@@ -2,7 +2,7 @@
  * Machines die, some with their disks; an operator does what the program advises, in any order; more machines die. In the end all advice is
  * followed, and each slot of which a disk was left serves all answered writes that it held.
  */
-import { copiesFor, wantedCopies } from '../../../src/pm/replicas/replica-count.js';
+import { feasibleReplicaCount, targetReplicaCount } from '../../../src/pm/replicas/replica-count.js';
 import { Operator } from './operator.js';
 import { DiskWorld } from './world.js';
 
@@ -14,20 +14,20 @@ export async function loseDisks(seed: number): Promise<void> {
   const operator = new Operator(world);
   try {
     await tell(world, operator);
-  } catch (why) {
-    const story = [...operator.story, 'what is said now:', ...operator.advice()].join('\n  ');
-    throw new Error(`${(why as Error).message}\n  ${story}`, { cause: why });
+  } catch (error) {
+    const scenario = [...operator.scenario, 'what is said now:', ...operator.advice()].join('\n  ');
+    throw new Error(`${(error as Error).message}\n  ${scenario}`, { cause: error });
   }
 }
 
 async function tell(world: DiskWorld, operator: Operator): Promise<void> {
-  const { dice } = world;
-  await world.start(3 + dice.below(4));
-  for (let waves = 1 + dice.below(3); waves > 0; waves--) {
+  const { rng } = world;
+  await world.start(3 + rng.below(4));
+  for (let waves = 1 + rng.below(3); waves > 0; waves--) {
     await strike(world, operator);
-    if (waves > 1) for (let acts = dice.below(8); acts > 0; acts--) await operator.act();
+    if (waves > 1) for (let acts = rng.below(8); acts > 0; acts--) await operator.act();
   }
-  for (let acts = 0; acts < ACTS_MAX && (await operator.act()); acts++) await world.pass(dice.below(5));
+  for (let acts = 0; acts < ACTS_MAX && (await operator.act()); acts++) await world.pass(rng.below(5));
   await world.pass(40);
   for (const [groupId, keys] of world.owed) {
     if (keys.size === 0) continue;
@@ -44,15 +44,15 @@ async function tell(world: DiskWorld, operator: Operator): Promise<void> {
 
 /** Some machines go, some of them for good; one at least is left whole. */
 async function strike(world: DiskWorld, operator: Operator): Promise<void> {
-  const { dice } = world;
+  const { rng } = world;
   const up = world.machines.filter(({ isUp }) => isUp);
-  for (let strikes = 1 + dice.below(up.length - 1); strikes > 0; strikes--) {
+  for (let strikes = 1 + rng.below(up.length - 1); strikes > 0; strikes--) {
     const left = up.filter(({ isUp }) => isUp);
-    const machine = left[dice.below(left.length)]!;
-    const losesDisk = dice.below(3) > 0;
-    operator.story.push(`${machine.name} (${machine.nodeId}) ${losesDisk ? 'is lost' : 'is down'}`);
+    const machine = left[rng.below(left.length)]!;
+    const losesDisk = rng.below(3) > 0;
+    operator.scenario.push(`${machine.name} (${machine.nodeId}) ${losesDisk ? 'is lost' : 'is down'}`);
     world.kill(machine, losesDisk);
-    await world.pass(dice.below(4));
+    await world.pass(rng.below(4));
   }
   await world.pass(6);
 }
@@ -62,7 +62,7 @@ function checkCopies(world: DiskWorld, groupId: number, copies: number): void {
     .state()
     .tables.find(({ groups }) => groups.some((group) => group.groupId === groupId))!;
   const machines = world.machines.filter(({ isUp }) => isUp).length;
-  const expected = copiesFor(wantedCopies(table), machines);
+  const expected = feasibleReplicaCount(targetReplicaCount(table), machines);
   if (copies < expected)
     throw new Error(`group ${groupId} has ${copies} copies, and there are machines for ${expected}`);
 }

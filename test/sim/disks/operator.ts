@@ -2,10 +2,10 @@
  * An operator who does what the program says: texts of `talus status`, of `talus doctor` and of refusals are read for commands, and these are
  * typed, in any order. The operator knows one thing that the program can't: which machines are lost, and which are only down.
  */
-import { findingsOf, wordFor } from '../../../src/cli/diagnostics/doctor-findings.js';
+import { nodeFindings, nodeSelector } from '../../../src/cli/diagnostics/doctor-findings.js';
 import { PmError } from '../../../src/pm/errors.js';
 import { HealthView } from '../../../src/pm/health/health-view.js';
-import type { Recovered } from '../../../src/pm/replicas/unsafe-recovery.js';
+import type { RecoveryPlan } from '../../../src/pm/replicas/unsafe-recovery.js';
 import { nodeViews, slotViews } from '../../../src/pm/services/views.js';
 import type { DiskWorld, Machine } from './world.js';
 
@@ -16,8 +16,8 @@ const COMMAND = /talus (slot recover|node replace|node remove) ([\w:-]+)/g;
 
 export class Operator {
   /** What was done, for a failure's report. */
-  readonly story: string[] = [];
-  private refusals: string[] = [];
+  readonly scenario: string[] = [];
+  private rejections: string[] = [];
 
   constructor(private readonly world: DiskWorld) {}
 
@@ -32,9 +32,9 @@ export class Operator {
       ...down.map((machine) => () => this.start(machine)),
       ...(/add machines|start another node/.test(advice.join('\n')) ? [() => this.add()] : []),
     ];
-    this.refusals = [];
+    this.rejections = [];
     if (acts.length === 0) return false;
-    await acts[world.dice.below(acts.length)]!();
+    await acts[world.rng.below(acts.length)]!();
     return true;
   }
 
@@ -45,12 +45,12 @@ export class Operator {
     const slots = state.tables.flatMap((table) => slotViews(table, new HealthView(manager.nodeRegistry)));
     const isStuck = slots.some(({ isRecoverable }) => isRecoverable);
     const nodes = nodeViews(state, manager.nodeRegistry);
-    const findings = nodes.flatMap((node) => findingsOf(node, WELL, isStuck, wordFor(node, nodes)));
+    const findings = nodes.flatMap((node) => nodeFindings(node, WELL, isStuck, nodeSelector(node, nodes)));
     const risks = manager.risks().map(({ text }) => text);
     return [
       ...risks,
       ...findings.filter(({ kind }) => kind !== 'ok').map(({ text }) => text),
-      ...this.refusals,
+      ...this.rejections,
     ];
   }
 
@@ -65,7 +65,7 @@ export class Operator {
     const act = (word: string): Promise<unknown> =>
       what === 'node replace' ? nodeChanges.replace(word, '') : nodeChanges.remove(word);
     await this.say(command, () => act(of!));
-    const [id] = this.refusals.join().match(/id:\d+/) ?? [];
+    const [id] = this.rejections.join().match(/id:\d+/) ?? [];
     if (id !== undefined) await this.say(`talus ${what} ${id}`, () => act(id));
   }
 
@@ -85,26 +85,26 @@ export class Operator {
   }
 
   private async start(machine: Machine): Promise<void> {
-    this.story.push(`start ${machine.name} again`);
+    this.scenario.push(`start ${machine.name} again`);
     await this.world.boot(machine);
   }
 
   /** Under the name of one that is lost, or another. */
   private async add(): Promise<void> {
-    const { machines, dice } = this.world;
+    const { machines, rng } = this.world;
     if (machines.filter(({ isUp }) => isUp).length >= MACHINES_MAX) return;
     const lost = machines.find(({ disk }) => disk === undefined);
-    const name = lost !== undefined && dice.below(2) === 0 ? lost.name : `node-${machines.length + 1}`;
-    this.story.push(`a fresh ${name}`);
+    const name = lost !== undefined && rng.below(2) === 0 ? lost.name : `node-${machines.length + 1}`;
+    this.scenario.push(`a fresh ${name}`);
     await this.world.join(name);
   }
 
   /** The machine whose copy is to go on may be lost before it has heard of it. */
-  private survivorDies({ survivorNodeId }: Recovered): void {
-    const { machines, dice } = this.world;
+  private survivorDies({ survivorNodeId }: RecoveryPlan): void {
+    const { machines, rng } = this.world;
     const survivor = machines.find(({ nodeId }) => nodeId === survivorNodeId)!;
-    if (dice.below(6) > 0) return;
-    this.story.push(`${survivor.name} (${survivorNodeId}) is lost, too`);
+    if (rng.below(6) > 0) return;
+    this.scenario.push(`${survivor.name} (${survivorNodeId}) is lost, too`);
     this.world.kill(survivor, true);
   }
 
@@ -113,20 +113,20 @@ export class Operator {
     const { world } = this;
     const outcome = await world.settle(run()).then(
       (done) => {
-        this.story.push(command);
+        this.scenario.push(command);
         then(done);
         return '';
       },
-      (why: unknown) => {
-        if (!(why instanceof PmError)) throw why;
-        this.refusals.push(why.message);
-        return why.message;
+      (reason: unknown) => {
+        if (!(reason instanceof PmError)) throw reason;
+        this.rejections.push(reason.message);
+        return reason.message;
       },
     );
-    if (outcome !== '') this.story.push(`${command}: ${outcome}`);
+    if (outcome !== '') this.scenario.push(`${command}: ${outcome}`);
     // Nobody has obeyed yet.
     const before = world.groupIds().map((groupId) => [groupId, world.held(groupId)] as const);
-    await world.pass(world.dice.below(8));
+    await world.pass(world.rng.below(8));
     for (const [groupId, keys] of before) {
       const after = world.held(groupId);
       const lost = [...keys].filter((key) => !after.has(key));

@@ -5,7 +5,7 @@
  */
 import { FEATURE_LEVEL } from '../../../src/cluster/features.js';
 import type { NodeReport, ReplicaReport, Topology } from '../../../src/cluster/topology.js';
-import { desiredOf, reportedConfiguration } from '../../../src/node/topology/members.js';
+import { desiredMemberIds, toReportedConfiguration } from '../../../src/node/topology/members.js';
 import { TopologyView } from '../../../src/node/topology/topology-view.js';
 import type { Manager } from '../../../src/pm/manager.js';
 import type { NodeSession } from '../../../src/pm/nodes/registry.js';
@@ -13,7 +13,7 @@ import { emptyConfiguration, isVoter, membersOf } from '../../../src/raft/member
 import type { MemberId } from '../../../src/raft/message.js';
 import { silentLog } from '../../../src/runtime/env.js';
 import { type Random, seededRandom } from '../../../src/runtime/random.js';
-import { memberOf, nodeOf } from '../../../src/slot/model/replica-descriptor.js';
+import { nodeIdOf, toMemberId } from '../../../src/slot/model/replica-descriptor.js';
 import { Scheduler } from '../scheduler.js';
 import { SimPlacement } from '../sim-placement.js';
 import { Copy, step } from './copy.js';
@@ -64,7 +64,7 @@ const SETTLE_US = 30 * SECOND_US;
 
 export class DiskWorld {
   readonly machines: Machine[] = [];
-  readonly dice: Random;
+  readonly rng: Random;
   /** Answered writes, by group. */
   readonly acknowledged = new Map<number, Set<string>>();
   /** Those that were left when the last disk was lost: they must be served in the end. */
@@ -74,10 +74,10 @@ export class DiskWorld {
   private writes = 0;
 
   constructor(seed: number) {
-    this.dice = seededRandom(seed, 0xd15c5);
+    this.rng = seededRandom(seed, 0xd15c5);
     this.scheduler = new Scheduler(seededRandom(seed, 1));
-    const settings = { nodes: 3, by: undefined, slots: 1 + this.dice.below(3), balanceLeaders: false };
-    const replicas = this.dice.below(4) === 0 ? 5 : 3;
+    const settings = { nodes: 3, by: undefined, slots: 1 + this.rng.below(3), balanceLeaders: false };
+    const replicas = this.rng.below(4) === 0 ? 5 : 3;
     this.placement = new SimPlacement(this.scheduler, seed, { ...settings, replicas }, silentLog);
   }
 
@@ -163,13 +163,13 @@ export class DiskWorld {
     const up = this.machines.flatMap(({ isUp, disk }) => (isUp && disk !== undefined ? [disk] : []));
     for (const disk of up) this.follow(disk, groupId);
     const copies = up.flatMap(({ copies: all }) => all.get(groupId) ?? []);
-    const group = up[0]?.view.place(groupId)?.group;
+    const group = up[0]?.view.locate(groupId)?.group;
     const acknowledged = this.acknowledged.get(groupId) ?? new Set();
     this.acknowledged.set(groupId, acknowledged);
     step(copies, {
-      dice: this.dice,
+      rng: this.rng,
       key: `${groupId}/${++this.writes}`,
-      desired: group && desiredOf(group),
+      desired: group && desiredMemberIds(group),
       acknowledged: (key) => void acknowledged.add(key),
     });
     const leader = copies.find(({ isLeader }) => isLeader);
@@ -179,19 +179,19 @@ export class DiskWorld {
   /** What the topology says to the node. */
   private follow(disk: Disk, groupId: number): void {
     const { view, nodeId, copies, born } = disk;
-    const group = view.place(groupId)?.group;
+    const group = view.locate(groupId)?.group;
     if (group === undefined) return;
     if (group.birthNodeIds.includes(nodeId) && !born.has(groupId)) {
       born.add(groupId);
-      const voters = group.birthNodeIds.map((id) => memberOf(id, 0));
-      copies.set(groupId, new Copy(memberOf(nodeId, 0), { ...emptyConfiguration, voters }));
+      const voters = group.birthNodeIds.map((id) => toMemberId(id, 0));
+      copies.set(groupId, new Copy(toMemberId(nodeId, 0), { ...emptyConfiguration, voters }));
     }
     const copy = copies.get(groupId);
     if (copy === undefined) return;
-    if (view.isGivenUp(groupId, copy.member)) return void copies.delete(groupId);
+    if (view.isAbandoned(groupId, copy.member)) return void copies.delete(groupId);
     const survivor = new Map(view.survivors()).get(groupId);
     const counted = membersOf(copy.configuration);
-    if (survivor === copy.member && counted.some((member) => view.isGivenUp(groupId, member)))
+    if (survivor === copy.member && counted.some((member) => view.isAbandoned(groupId, member)))
       copy.goOnAlone();
   }
 
@@ -200,7 +200,7 @@ export class DiskWorld {
     const members = membersOf(leader.configuration);
     const desired = view.desired(groupId) ?? [];
     const own = copies.get(groupId);
-    const called = members.find((member) => nodeOf(member) === nodeId);
+    const called = members.find((member) => nodeIdOf(member) === nodeId);
     if (own === undefined && called !== undefined && desired.includes(called))
       copies.set(groupId, new Copy(called));
     const isOver = own !== undefined && !members.includes(own.member) && !desired.includes(own.member);
@@ -224,14 +224,14 @@ function reportOf(groupId: number, copy: Copy, leader: Copy | undefined): Replic
   return {
     groupId,
     role: copy.isLeader ? 'leader' : follows,
-    leaderNodeId: leader === undefined ? 0 : nodeOf(leader.member),
+    leaderNodeId: leader === undefined ? 0 : nodeIdOf(leader.member),
     term: copy.term,
     lastIndex: copy.log.length,
     lastTerm: copy.lastTerm,
     commitIndex: copy.commit,
     appliedIndex: copy.commit,
     keys: copy.keys.length,
-    configuration: reportedConfiguration(copy.configuration),
+    configuration: toReportedConfiguration(copy.configuration),
   };
 }
 

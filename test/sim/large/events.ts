@@ -67,7 +67,7 @@ export const EVENTS: Readonly<Record<string, LargeEvent>> = {
       for (const machine of added) machine.boot();
       await world.wait('new nodes', () => added.every(({ node }) => node?.placementUp === true));
       const before = world.newcomers;
-      const { moves } = await world.answer(world.manager.operations.rebalance(false));
+      const { moves } = await world.reply(world.manager.operations.rebalance(false));
       await world.settle();
       assert.equal(world.newcomers - before, moves.length, 'other copies have moved than were planned');
       return `${count} nodes are added, ${moves.length.toLocaleString('en')} copies move there`;
@@ -78,10 +78,10 @@ export const EVENTS: Readonly<Record<string, LargeEvent>> = {
 
 export async function splitNewTable(world: LargeWorld, name: string, slots: number): Promise<string> {
   const { manager } = world;
-  await world.answer(manager.createTable({ name, slots: 1, replicas: 3, mode: 'quorum' }));
+  await world.reply(manager.createTable({ name, slots: 1, replicas: 3, mode: 'quorum' }));
   await world.wait('the new table', () => world.isLed && world.isKnown);
   const clients = load(world, name);
-  await world.answer(manager.operations.setSlots(name, slots));
+  await world.reply(manager.operations.setSlots(name, slots));
   await world.wait('the slots', () => !world.isChanging);
   for (const client of clients) client.stop();
   await world.settle();
@@ -95,19 +95,19 @@ function rackOne(world: LargeWorld): readonly SimMachine[] {
 /** As an operator does it: the next one when this one is ready again. */
 async function restart(world: LargeWorld, machine: SimMachine): Promise<void> {
   const { node } = machine;
-  await world.answer(node!.resign(RESIGN_MS).then(() => node!.close()));
+  await world.reply(node!.transferLeaderships(RESIGN_MS).then(() => node!.close()));
   world.end(machine, 'kill');
   machine.boot();
-  await world.wait('a restarted node', () => machine.node?.readiness.waiting() === '' && world.isLed);
+  await world.wait('a restarted node', () => machine.node?.readiness.waitReason() === '' && world.isLed);
 }
 
 function load(world: LargeWorld, table: string): readonly SimClient[] {
   const clients = Array.from({ length: CLIENTS }, (_, at) => {
-    const dice = seededRandom(at, 0x10ad);
+    const rng = seededRandom(at, 0x10ad);
     const settle = (fate: Fate): void => assert.equal(fate, 'done', 'a write failed while slots were split');
-    const next = (): Next => ({ argv: ['SET', `key${dice.below(100_000)}`, 'value'], settle });
+    const next = (): Next => ({ argv: ['SET', `key${rng.below(100_000)}`, 'value'], settle });
     const settings = { pipeline: 2, thinkUsMax: THINK_US_MAX, table };
-    return new SimClient(at + 1, 1 + (at % world.machines.length), world, dice, settings, next);
+    return new SimClient(at + 1, 1 + (at % world.machines.length), world, rng, settings, next);
   });
   for (const client of clients) client.start();
   return clients;

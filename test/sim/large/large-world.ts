@@ -5,11 +5,11 @@
  * Racks are zones: no two copies of a slot stand in the same one.
  */
 import { FEATURE_LEVEL } from '../../../src/cluster/features.js';
-import { nodeConfigSchema, settingsOf } from '../../../src/node/config/config.js';
+import { nodeConfigSchema, toNodeSettings } from '../../../src/node/config/config.js';
 import type { NodeSettings } from '../../../src/node/config/settings.js';
 import { pmConfigSchema } from '../../../src/pm/config.js';
-import { groupsOf } from '../../../src/pm/model.js';
-import { growthLimits } from '../../../src/pm/server.js';
+import { allGroups } from '../../../src/pm/model.js';
+import { toAutoSplitLimits } from '../../../src/pm/server.js';
 import type { Log } from '../../../src/runtime/env.js';
 import { seededRandom } from '../../../src/runtime/random.js';
 import { QUIET_WORLD } from '../crash-script.js';
@@ -52,8 +52,10 @@ export class LargeWorld implements ClientsWorld {
   readonly machines: SimMachine[] = [];
   readonly racks: number;
   private readonly network: SimNetwork;
-  private readonly settings: NodeSettings = settingsOf(nodeConfigSchema.parse({ quiesceAfterMs: AWAKE_MS }));
-  private readonly dice = seededRandom(SEED, 2);
+  private readonly settings: NodeSettings = toNodeSettings(
+    nodeConfigSchema.parse({ quiesceAfterMs: AWAKE_MS }),
+  );
+  private readonly rng = seededRandom(SEED, 2);
   private connectionIds = 0;
   /** Groups of `addSlotsElsewhere`. */
   private readonly elsewhere = new Set<number>();
@@ -69,7 +71,7 @@ export class LargeWorld implements ClientsWorld {
       counted: () => {},
       effect: () => false,
     });
-    const growth = growthLimits(pmConfigSchema.parse({}));
+    const growth = toAutoSplitLimits(pmConfigSchema.parse({}));
     const settings = { nodes, slots, by: undefined, replicas: COPIES, balanceLeaders: true, growth };
     this.placement = new SimPlacement(this.scheduler, SEED, settings, this.logOf('pm'));
     this.placement.onMessage = (nodeId, to, bytes) => this.traffic.placement(nodeId, to, bytes);
@@ -94,7 +96,7 @@ export class LargeWorld implements ClientsWorld {
       address: addressOf(name, false),
       featureLevel: FEATURE_LEVEL,
     };
-    const { nodeId } = await this.answer(this.manager.register(registration));
+    const { nodeId } = await this.reply(this.manager.register(registration));
     const committed = this.manager.catalog.commit(({ cluster: { nextTableId: tableId, nextGroupId } }) => {
       const groups = Array.from({ length: slots }, (_, at) => ({
         groupId: nextGroupId + at,
@@ -106,7 +108,7 @@ export class LargeWorld implements ClientsWorld {
         cluster: { nextTableId: tableId + 1, nextGroupId: nextGroupId + slots },
       };
     });
-    await this.answer(committed);
+    await this.reply(committed);
     await this.wait('the topology', () => this.isKnown);
   }
 
@@ -116,7 +118,7 @@ export class LargeWorld implements ClientsWorld {
 
   /** Without power, or killed. */
   end(machine: SimMachine, mode: 'drop' | 'kill'): void {
-    machine.end(mode, this.dice);
+    machine.end(mode, this.rng);
   }
 
   stop(): void {
@@ -153,7 +155,7 @@ export class LargeWorld implements ClientsWorld {
   }
 
   /** Of something that was asked. */
-  answer<T>(promise: Promise<T>): Promise<T> {
+  reply<T>(promise: Promise<T>): Promise<T> {
     return this.scheduler.settle(promise, SETTLE_MS_MAX * 1000, 'an answer');
   }
 
@@ -163,7 +165,7 @@ export class LargeWorld implements ClientsWorld {
 
   /** How many members groups have been given since they were made. */
   get newcomers(): number {
-    return groupsOf(this.manager.state()).reduce(
+    return allGroups(this.manager.state()).reduce(
       (sum, { nextIncarnation = 1 }) => sum + nextIncarnation - 1,
       0,
     );
@@ -197,7 +199,7 @@ export class LargeWorld implements ClientsWorld {
     const { node, life } = this.machines[machineNumber - 1]!;
     if (node === undefined || life === undefined || node.stopping) return undefined;
     const options = {
-      ...{ scheduler: this.scheduler, random: this.dice, life, connectionId: ++this.connectionIds },
+      ...{ scheduler: this.scheduler, random: this.rng, life, connectionId: ++this.connectionIds },
       ...{ limits: this.settings.connection, delayUsMax: NETWORK.delayUsMax },
       open: (own: Parameters<typeof node.openSession>[0]) => node.openSession(own, 'plain'),
     };
@@ -213,21 +215,21 @@ export class LargeWorld implements ClientsWorld {
   }
 
   private isAtRest(): boolean {
-    return this.isLed && !this.isChanging && [...this.replicas()].every(({ status }) => status.asleep);
+    return this.isLed && !this.isChanging && [...this.replicas()].every(({ status }) => status.quiesced);
   }
 
   /** Whatever happens shows here: an election, an entry, a new topology, a slot that wakes. */
   private standing(): string {
-    let [count, asleep, terms, entries] = [0, 0, 0, 0];
+    let [count, quiesced, terms, entries] = [0, 0, 0, 0];
     for (const { status } of this.replicas()) {
       count++;
-      asleep += status.asleep ? 1 : 0;
+      quiesced += status.quiesced ? 1 : 0;
       terms += status.term;
       entries += status.lastIndex;
     }
     const epochs = this.machines.map(({ node }) => node?.topology().epoch ?? 0);
     const [least, most] = [Math.min(...epochs), Math.max(...epochs)];
-    return `${count} replicas, ${asleep} asleep, terms ${terms}, entries ${entries}, epochs ${least} to ${most}`;
+    return `${count} replicas, ${quiesced} asleep, terms ${terms}, entries ${entries}, epochs ${least} to ${most}`;
   }
 
   private *replicas() {
@@ -258,7 +260,7 @@ export class LargeWorld implements ClientsWorld {
       },
       commandMs: 0,
       counted: () => {},
-      fatal: (_, why) => this.scheduler.fail(why),
+      fatal: (_, reason) => this.scheduler.fail(reason),
       beforeEffect: () => false,
     });
   }

@@ -80,7 +80,7 @@ async function main(): Promise<void> {
   console.log(`\n${seconds} s of processor time, ${Math.round(maxRSS / 1000)} MB of memory`);
 }
 
-await main().catch((why: Error) => {
-  console.error(why.message);
+await main().catch((reason: Error) => {
+  console.error(reason.message);
   process.exitCode = 1;
 });

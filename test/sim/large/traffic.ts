@@ -1,5 +1,5 @@
 /** What nodes and the manager send and save, counted where it leaves them. */
-import type { Lane, NodeId } from '../../../src/rpc/transport/transport.js';
+import type { NodeId, StreamKind } from '../../../src/rpc/transport/transport.js';
 import type { AppendFile, Files } from '../../../src/storage/files.js';
 
 /** Of one node, or of the manager. */
@@ -32,7 +32,7 @@ export class Traffic {
     return { nodes, manager, heartbeats };
   }
 
-  sent(from: NodeId, _to: NodeId, lane: Lane, message: Buffer): void {
+  sent(from: NodeId, _to: NodeId, lane: StreamKind, message: Buffer): void {
     if (lane === 'control' && (message[0] === HEARTBEAT || message[0] === CLOCK)) this.heartbeats++;
     add(this.of(from), message.length);
   }
@@ -67,12 +67,12 @@ export class CountedFiles implements Files {
     private readonly written: (bytes: number) => void,
   ) {}
 
-  makeFolder = (path: string) => this.files.makeFolder(path);
-  list = (folder: string) => this.files.list(folder);
+  createDirectory = (path: string) => this.files.createDirectory(path);
+  list = (directory: string) => this.files.list(directory);
   read: Files['read'] = (path, offset, length, room) => this.files.read(path, offset, length, room);
-  readWhole = (path: string) => this.files.readWhole(path);
+  readFile = (path: string) => this.files.readFile(path);
   remove = (path: string) => this.files.remove(path);
-  syncFolder = (folder: string) => this.files.syncFolder(folder);
+  syncDirectory = (directory: string) => this.files.syncDirectory(directory);
   freeBytes = () => this.files.freeBytes();
 
   async create(path: string): Promise<AppendFile> {
@@ -83,9 +83,9 @@ export class CountedFiles implements Files {
     return this.counted(await this.files.open(path));
   }
 
-  writeWhole(path: string, bytes: Uint8Array): Promise<void> {
+  writeFileAtomic(path: string, bytes: Uint8Array): Promise<void> {
     this.written(bytes.length);
-    return this.files.writeWhole(path, bytes);
+    return this.files.writeFileAtomic(path, bytes);
   }
 
   private counted(file: AppendFile): AppendFile {

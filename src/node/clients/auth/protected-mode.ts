@@ -6,7 +6,7 @@
 import { DEFAULT_TABLE_ID } from '../../../cluster/topology.js';
 import type { RequestHandler } from '../../../resp/connection.js';
 import { error } from '../../../resp/reply.js';
-import type { SessionHost } from '../session.js';
+import type { SessionDeps } from '../session.js';
 
 const PROTECTED = error(
   'DENIED Talus is running in protected mode because protected-mode is on and table default has no password. Connect from ' +
@@ -14,13 +14,13 @@ const PROTECTED = error(
 );
 
 /** Wraps the session of a client from another machine. The caller checks the address and the setting (`open` in node/process.ts). */
-export function admitGuarded(session: RequestHandler, host: SessionHost): RequestHandler {
+export function withProtectedMode(session: RequestHandler, deps: SessionDeps): RequestHandler {
   let isAdmitted = false;
   return {
-    execute: (argv, answer) => {
-      isAdmitted ||= host.topology().tableById(DEFAULT_TABLE_ID)?.passwordHash !== undefined;
-      if (isAdmitted) return session.execute(argv, answer);
-      answer(PROTECTED);
+    execute: (argv, respond) => {
+      isAdmitted ||= deps.topology().tableById(DEFAULT_TABLE_ID)?.passwordHash !== undefined;
+      if (isAdmitted) return session.execute(argv, respond);
+      respond(PROTECTED);
       return 'go';
     },
     inputEnded: () => session.inputEnded?.(),

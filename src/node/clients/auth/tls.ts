@@ -4,7 +4,7 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { createSecureContext } from 'node:tls';
-import type { ShownCertificate } from '../../../rpc/http/same-port-tls.js';
+import type { ServerCertificate } from '../../../rpc/http/same-port-tls.js';
 import { pollFile } from '../../../rpc/security/secret-files.js';
 import { decodeText, readPemFile } from '../../../runtime/config-parsing.js';
 import type { Env } from '../../../runtime/env.js';
@@ -14,37 +14,37 @@ type TlsConfig = Pick<NodeConfig, 'respTlsCertFile' | 'respTlsKeyFile'>;
 
 export interface ClientTls {
   /** Returns the certificate for a new connection: the same object until the files change. */
-  current(): ShownCertificate;
+  current(): ServerCertificate;
   /** Stops reading the files. */
   stop(): void;
 }
 
 /** Returns undefined if clients connect without TLS. Throws an Error with a one-line message. */
-export function followClientTls(config: TlsConfig, env: Env): ClientTls | undefined {
+export function watchClientTls(config: TlsConfig, env: Env): ClientTls | undefined {
   const { respTlsCertFile: certFile, respTlsKeyFile: keyFile } = config;
   if (certFile === undefined && keyFile === undefined) return undefined;
   if (certFile === undefined || keyFile === undefined)
     throw new Error('resp-tls-cert-file and resp-tls-key-file go together: set both or none');
-  let shown = readCertificate(certFile, keyFile);
+  let certificate = readCertificate(certFile, keyFile);
   const read = async (file: string): Promise<Buffer> => Buffer.from(decodeText(await readFile(file)));
   const stop = pollFile(env, 'keeping the previous client TLS certificate', certFile, async () => {
     const [cert, key] = await Promise.all([read(certFile), read(keyFile)]);
-    if (cert.equals(shown.cert) && key.equals(shown.key)) return;
+    if (cert.equals(certificate.cert) && key.equals(certificate.key)) return;
     const parsed = new X509Certificate(cert);
     // This throws while only one of the two files has been replaced.
     createSecureContext({ cert, key });
     if (!parsed.checkPrivateKey(createPrivateKey(key)))
       throw new Error('the key does not match the certificate');
-    shown = { cert, key };
+    certificate = { cert, key };
     env.log.info('client TLS certificate changed', { file: certFile, until: parsed.validTo });
   });
-  return { current: () => shown, stop };
+  return { current: () => certificate, stop };
 }
 
-function readCertificate(certFile: string, keyFile: string): ShownCertificate {
+function readCertificate(certFile: string, keyFile: string): ServerCertificate {
   try {
     return { cert: readPemFile(certFile), key: readPemFile(keyFile) };
-  } catch (why) {
-    throw new Error(`resp-tls: ${(why as Error).message}`);
+  } catch (error) {
+    throw new Error(`resp-tls: ${(error as Error).message}`);
   }
 }

@@ -2,23 +2,23 @@
 import { createHash, timingSafeEqual } from 'node:crypto';
 import { DEFAULT_TABLE_ID, type PlacementClient, type UserInfo } from '../../../cluster/topology.js';
 import { Permissions } from '../../../commands/acl/permissions.js';
-import { type User, userOf } from '../../../commands/acl/user.js';
+import { parseUser, type User } from '../../../commands/acl/user.js';
 import { CommandError } from '../../../commands/core/command-spec.js';
-import { catalogue } from '../../../commands/core/command-table.js';
+import { commandRegistry } from '../../../commands/core/command-table.js';
 import type { UsersView } from '../../../commands/server/node-admin.js';
 import type { Router } from '../../routing/router.js';
 import type { TopologyView } from '../../topology/topology-view.js';
-import type { Clients } from '../client-registry.js';
+import type { ClientRegistry } from '../client-registry.js';
 
-export interface UsersHost {
+export interface UsersDeps {
   topology(): TopologyView;
   readonly placement: Pick<PlacementClient, 'changeUser'> | undefined;
-  readonly view: { readonly clients: Clients };
+  readonly view: { readonly clients: ClientRegistry };
   /** Undefined only while `placement` is undefined too. */
   readonly router: Pick<Router, 'env'> | undefined;
 }
 
-interface KnownUser extends User {
+interface ParsedUser extends User {
   readonly info: UserInfo;
   readonly permissions: Permissions;
 }
@@ -31,77 +31,77 @@ const ATTEMPTS_MAX = 10;
 
 export class Users implements UsersView {
   /** Parsed users by name, filled on first use. */
-  private readonly known = new Map<string, KnownUser>();
-  private readonly waiting = new Set<() => void>();
+  private readonly parsedUsers = new Map<string, ParsedUser>();
+  private readonly topologyWaiters = new Set<() => void>();
 
-  constructor(private readonly host: UsersHost) {}
+  constructor(private readonly deps: UsersDeps) {}
 
   get all(): ReadonlyMap<string, UserInfo> {
-    return this.host.topology().users ?? NO_USERS;
+    return this.deps.topology().users ?? NO_USERS;
   }
 
-  get isDefaultGuarded(): boolean {
-    return this.host.topology().tableById(DEFAULT_TABLE_ID)?.passwordHash !== undefined;
+  get defaultUserHasPassword(): boolean {
+    return this.deps.topology().tableById(DEFAULT_TABLE_ID)?.passwordHash !== undefined;
   }
 
   get isDefaultOn(): boolean {
-    return this.get('default')?.isOn !== false;
+    return this.get('default')?.isEnabled !== false;
   }
 
-  get(name: string): KnownUser | undefined {
-    const info = this.host.topology().users?.get(name);
-    const known = this.known.get(name);
-    if (info === undefined || known?.info === info) return info && known;
-    const user = userOf(info);
-    const worked = { ...user, info, permissions: new Permissions(name, user, catalogue) };
-    this.known.set(name, worked);
-    return worked;
+  get(name: string): ParsedUser | undefined {
+    const info = this.deps.topology().users?.get(name);
+    const cached = this.parsedUsers.get(name);
+    if (info === undefined || cached?.info === info) return info && cached;
+    const user = parseUser(info);
+    const parsed = { ...user, info, permissions: new Permissions(name, user, commandRegistry) };
+    this.parsedUsers.set(name, parsed);
+    return parsed;
   }
 
   /** Whether an ACL user may log in with this password. Tables' passwords are checked in password-verifier.ts. */
-  admits({ isOn, needsNone, passwords }: User, password: Buffer): boolean {
-    const shown = createHash('sha256').update(password).digest();
-    const isRight = passwords.filter((hash) => timingSafeEqual(Buffer.from(hash, 'hex'), shown)).length > 0;
-    return isOn && (needsNone || isRight);
+  checkPassword({ isEnabled, isNoPass, passwords }: User, password: Buffer): boolean {
+    const digest = createHash('sha256').update(password).digest();
+    const isValid = passwords.filter((hash) => timingSafeEqual(Buffer.from(hash, 'hex'), digest)).length > 0;
+    return isEnabled && (isNoPass || isValid);
   }
 
   async change(name: string, edit: (before: UserInfo | undefined) => UserInfo | undefined): Promise<void> {
-    const { placement } = this.host;
+    const { placement } = this.deps;
     if (placement === undefined) throw new CommandError('ERR nothing was changed: the node is starting');
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       const before = this.all.get(name);
       const after = edit(before);
       if (before === after) return;
-      const done = await placement.changeUser({ name, before, after }).catch((why: Error) => {
-        throw new CommandError(`ERR the placement manager says: ${why.message}`);
+      const result = await placement.changeUser({ name, before, after }).catch((cause: Error) => {
+        throw new CommandError(`ERR the placement manager says: ${cause.message}`);
       });
-      await this.learned(done.epoch);
-      if (done.isDone) return;
+      await this.waitForEpoch(result.epoch);
+      if (result.isDone) return;
     }
     throw new CommandError('ERR nothing was changed: others change this user all the time');
   }
 
   /** To be called when a new topology has arrived: resumes the changes that wait for it, and closes the connections of deleted users. */
   topologyChanged(): void {
-    for (const name of this.known.keys()) if (!this.all.has(name)) this.known.delete(name);
-    for (const check of this.waiting) check();
-    this.host.view.clients.closeUnauthorized();
+    for (const name of this.parsedUsers.keys()) if (!this.all.has(name)) this.parsedUsers.delete(name);
+    for (const check of this.topologyWaiters) check();
+    this.deps.view.clients.closeUnauthorized();
   }
 
-  private learned(epoch: number): Promise<void> {
-    if (this.host.topology().epoch >= epoch) return Promise.resolve();
+  private waitForEpoch(epoch: number): Promise<void> {
+    if (this.deps.topology().epoch >= epoch) return Promise.resolve();
     return new Promise((resolve, reject) => {
       const end = (settle: () => void): void => {
         timer.cancel();
-        this.waiting.delete(check);
+        this.topologyWaiters.delete(check);
         settle();
       };
       const check = (): void => {
-        if (this.host.topology().epoch >= epoch) end(resolve);
+        if (this.deps.topology().epoch >= epoch) end(resolve);
       };
-      const late = new CommandError('ERR it is changed, and this node has not heard of it yet');
-      const timer = this.host.router!.env.after(TOPOLOGY_TIMEOUT_MS, () => end(() => reject(late)));
-      this.waiting.add(check);
+      const timeoutError = new CommandError('ERR it is changed, and this node has not heard of it yet');
+      const timer = this.deps.router!.env.after(TOPOLOGY_TIMEOUT_MS, () => end(() => reject(timeoutError)));
+      this.topologyWaiters.add(check);
     });
   }
 }

@@ -13,13 +13,13 @@
  * - No command is sent for a client that has disconnected, and it is removed from all wait queues.
  */
 
-import { type Answer, CLOSE, type Ending } from '../../../resp/handler.js';
+import { CLOSE, type Completion, type ReplyCallback } from '../../../resp/handler.js';
 import { error, NULL_ARRAY, type Reply } from '../../../resp/reply.js';
 import type { NodeId } from '../../../rpc/transport/transport.js';
 import type { Env, Timer } from '../../../runtime/env.js';
 import { invariant } from '../../../util/assert.js';
-import type { Blocked, BlockedCalls, UnblockedBy } from '../../routing/blocked-calls.js';
-import { replyTo } from '../../routing/error-replies.js';
+import type { BlockedCallHandle, BlockedCalls, UnblockMode } from '../../routing/blocked-calls.js';
+import { outcomeToReply } from '../../routing/error-replies.js';
 import type { Leadership } from '../../routing/forwarder.js';
 import type { RouteOutcome } from '../../routing/route.js';
 import type { SessionQueue } from '../../routing/session-queue.js';
@@ -30,7 +30,7 @@ const TIMER_MS_MAX = 2 ** 31 - 1;
 /** Pause before a retry. It is short, since the SessionQueue has already waited for a missing leader. */
 const RETRY_MS = 50;
 /** Transient refusals: the command had no effect, and is retried. */
-const PASSING: ReadonlySet<string> = new Set(['noLeader', 'notLeader', 'timeout']);
+const TRANSIENT_REJECTIONS: ReadonlySet<string> = new Set(['noLeader', 'notLeader', 'timeout']);
 
 export interface CallPart {
   readonly groupId: number;
@@ -40,10 +40,10 @@ export interface CallPart {
 export interface CallRoute {
   readonly parts: readonly CallPart[];
   /** Runs the command as a cross-slot transaction. Set if it needs keys of several slots at once. */
-  readonly runOverSlots?: (() => Promise<RouteOutcome>) | undefined;
+  readonly runCrossSlot?: (() => Promise<RouteOutcome>) | undefined;
 }
 
-export interface CallHost {
+export interface BlockedCallDeps {
   readonly env: Pick<Env, 'after' | 'monotonicMs'>;
   readonly calls: BlockedCalls;
   readonly queue: Pick<SessionQueue, 'execute' | 'name'>;
@@ -54,7 +54,7 @@ export interface CallHost {
   /** How long a call whose timeout has passed may follow keys that have moved, if it has not tried them yet. */
   readonly rerouteMsMax: number;
   /** The error that ends the wait, if any: the table was dropped, the user lost a right, or the client is redirected. */
-  refusal(): Reply | undefined;
+  rejection(): Reply | undefined;
 }
 
 export interface CallOptions {
@@ -63,59 +63,59 @@ export interface CallOptions {
   readonly timeoutMs: number;
 }
 
-interface OpenPart extends CallPart {
+interface PartState extends CallPart {
   readonly number: number;
   /** The leader in whose wait queue this part stands. */
   leaderNodeId: NodeId | undefined;
   /** What to send next: the command, or `probe`, a read that asks whether it would succeed and so never has an unknown outcome. */
   next: 'command' | 'probe' | undefined;
   /** Whether a leader has answered this part at least once. */
-  isKnown: boolean;
+  wasTried: boolean;
 }
 
-export class BlockedCall implements Blocked {
-  private parts: readonly OpenPart[] = [];
-  private runOverSlots: CallRoute['runOverSlots'];
+export class BlockedCall implements BlockedCallHandle {
+  private parts: readonly PartState[] = [];
+  private runCrossSlot: CallRoute['runCrossSlot'];
   /** When a slot first rejected the call because its keys had moved. */
   private firstMovedAtMs: number | undefined;
-  private underWay: OpenPart | undefined;
-  private isOver = false;
+  private inFlight: PartState | undefined;
+  private isFinished = false;
   /** The client's timeout has passed. */
-  private isLate = false;
+  private isTimedOut = false;
   private timer: Timer | undefined;
-  private retry: Timer | undefined;
-  private unblocked: { readonly ending: Ending; settle(wasBlocked: boolean): void } | undefined;
+  private retryTimer: Timer | undefined;
+  private unblocked: { readonly completion: Completion; settle(wasBlocked: boolean): void } | undefined;
 
   constructor(
-    private readonly host: CallHost,
+    private readonly deps: BlockedCallDeps,
     private readonly options: CallOptions,
-    private readonly answer: Answer,
+    private readonly respond: ReplyCallback,
   ) {
     this.route(false);
   }
 
   /** Whether the client counts as blocked: from when all parts have found nothing until it is answered, retries included, as in Redis. */
   get isWaiting(): boolean {
-    return !this.isOver && this.parts.every(({ isKnown }) => isKnown);
+    return !this.isFinished && this.parts.every(({ wasTried }) => wasTried);
   }
 
   get tableId(): number {
     return this.options.tableId;
   }
 
-  begin(): void {
-    const { calls, env, queue } = this.host;
+  start(): void {
+    const { calls, env, queue } = this.deps;
     calls.add(queue.name, this);
     if (this.options.timeoutMs < Number.POSITIVE_INFINITY)
-      this.watch(env.monotonicMs() + this.options.timeoutMs);
-    this.goOn();
+      this.scheduleTimeout(env.monotonicMs() + this.options.timeoutMs);
+    this.advance();
   }
 
   wake(groupId: number, number: number): void {
     const part = this.parts[number];
     if (part?.groupId !== groupId) return;
     part.next = 'command';
-    this.goOn();
+    this.advance();
   }
 
   registerAgain(isLost: (groupId: number, leaderNodeId: NodeId) => boolean): void {
@@ -124,158 +124,163 @@ export class BlockedCall implements Blocked {
       part.leaderNodeId = undefined;
       part.next ??= 'probe';
     }
-    this.goOn();
+    this.advance();
   }
 
-  unblock(by: UnblockedBy): Promise<boolean> {
-    if (this.isOver || this.unblocked !== undefined) return Promise.resolve(false);
+  unblock(by: UnblockMode): Promise<boolean> {
+    if (this.isFinished || this.unblocked !== undefined) return Promise.resolve(false);
     return new Promise((settle) => {
-      this.unblocked = { ending: by === 'error' ? UNBLOCKED : NULL_ARRAY, settle };
-      this.goOn();
+      this.unblocked = { completion: by === 'error' ? UNBLOCKED : NULL_ARRAY, settle };
+      this.advance();
     });
   }
 
-  drop(): void {
-    this.giveUp(CLOSE);
+  disconnect(): void {
+    this.abort(CLOSE);
   }
 
   /** Ends the call with the timeout reply. For a client that has closed its sending side, but may still read. */
   timeOut(): void {
-    this.giveUp(NULL_ARRAY);
+    this.abort(NULL_ARRAY);
   }
 
   /** Ends the call of a client that has disconnected. A request under way is left to finish. */
-  gone(): void {
+  onDisconnect(): void {
     this.end(CLOSE);
   }
 
-  private giveUp(ending: Ending): void {
-    if (this.isOver) return;
-    this.unblocked ??= { ending, settle: () => {} };
-    this.goOn();
+  private abort(completion: Completion): void {
+    if (this.isFinished) return;
+    this.unblocked ??= { completion, settle: () => {} };
+    this.advance();
   }
 
-  private watch(dueMs: number): void {
-    const leftMs = dueMs - this.host.env.monotonicMs();
-    if (leftMs > 0) {
-      this.timer = this.host.env.after(Math.min(leftMs, TIMER_MS_MAX), () => this.watch(dueMs));
+  private scheduleTimeout(deadlineMs: number): void {
+    const remainingMs = deadlineMs - this.deps.env.monotonicMs();
+    if (remainingMs > 0) {
+      this.timer = this.deps.env.after(Math.min(remainingMs, TIMER_MS_MAX), () =>
+        this.scheduleTimeout(deadlineMs),
+      );
       return;
     }
-    this.isLate = true;
-    this.goOn();
+    this.isTimedOut = true;
+    this.advance();
   }
 
-  private goOn(): void {
-    if (this.underWay !== undefined || this.isOver) return;
-    if (this.unblocked !== undefined) return this.end(this.unblocked.ending);
-    const refusal = this.host.refusal();
-    if (refusal !== undefined) return this.end(refusal);
-    const part = this.parts.find(({ next, isKnown }) => next !== undefined && !(this.isLate && isKnown));
+  private advance(): void {
+    if (this.inFlight !== undefined || this.isFinished) return;
+    if (this.unblocked !== undefined) return this.end(this.unblocked.completion);
+    const rejection = this.deps.rejection();
+    if (rejection !== undefined) return this.end(rejection);
+    const part = this.parts.find(
+      ({ next, wasTried }) => next !== undefined && !(this.isTimedOut && wasTried),
+    );
     if (part === undefined) {
-      if (this.isLate) this.end(NULL_ARRAY);
-    } else if (this.retry === undefined) this.ask(part);
+      if (this.isTimedOut) this.end(NULL_ARRAY);
+    } else if (this.retryTimer === undefined) this.sendPart(part);
   }
 
-  private ask(part: OpenPart): void {
+  private sendPart(part: PartState): void {
     const { next, groupId, argv } = part;
-    const { runOverSlots } = this;
+    const { runCrossSlot } = this;
     part.next = undefined;
-    this.underWay = part;
-    if (next === 'command' && runOverSlots !== undefined)
-      return void runOverSlots().then((outcome) => this.answered(part, next, outcome));
+    this.inFlight = part;
+    if (next === 'command' && runCrossSlot !== undefined)
+      return void runCrossSlot().then((outcome) => this.handleOutcome(part, next, outcome));
     part.leaderNodeId = undefined;
-    this.host.queue.execute(groupId, {
+    this.deps.queue.execute(groupId, {
       kind: next === 'probe' ? 'read' : this.options.kind,
-      here: false,
-      group: { kind: 'lone', commands: [argv] },
+      allowFollowerRead: false,
+      body: { kind: 'lone', commands: [argv] },
       waits: part.number,
-      done: (outcome, leader) => this.answered(part, next!, outcome, leader),
+      done: (outcome, leader) => this.handleOutcome(part, next!, outcome, leader),
     });
   }
 
   /** `leader`: the leader that has queued the client, if the command found nothing. */
-  private answered(
-    part: OpenPart,
+  private handleOutcome(
+    part: PartState,
     sent: 'command' | 'probe',
     outcome: RouteOutcome,
     leader?: Leadership,
   ): void {
-    invariant(this.underWay === part, 'a blocked call has two requests under way', {
+    invariant(this.inFlight === part, 'a blocked call has two requests under way', {
       groupId: part.groupId,
       part: part.number,
     });
-    this.underWay = undefined;
-    if (outcome.kind === 'refused' && outcome.why === 'moved') return this.moved(outcome);
-    if (outcome.kind === 'refused' && PASSING.has(outcome.why)) return this.refused(part, sent, outcome);
+    this.inFlight = undefined;
+    if (outcome.kind === 'refused' && outcome.reason === 'moved') return this.handleMoved(outcome);
+    if (outcome.kind === 'refused' && TRANSIENT_REJECTIONS.has(outcome.reason))
+      return this.handleRejection(part, sent, outcome);
     if (outcome.kind === 'unknown') return this.end(CLOSE);
-    if (outcome.kind !== 'done') return this.end(replyTo(outcome));
+    if (outcome.kind !== 'done') return this.end(outcomeToReply(outcome));
     const reply = outcome.replies[0]!;
-    const isNothing = reply.kind === 'null';
-    const wasAnswered = sent === 'command' || this.options.kind === 'read';
-    part.isKnown = true;
-    if (!isNothing && wasAnswered) return this.end(reply);
-    if (!isNothing) part.next = 'command';
+    const isEmpty = reply.kind === 'null';
+    const isCommandReply = sent === 'command' || this.options.kind === 'read';
+    part.wasTried = true;
+    if (!isEmpty && isCommandReply) return this.end(reply);
+    if (!isEmpty) part.next = 'command';
     else if (leader === undefined) part.next ??= 'probe';
     part.leaderNodeId = leader?.nodeId ?? part.leaderNodeId;
-    if (this.isOver) this.leave(part);
-    else this.goOn();
+    if (this.isFinished) this.leaveWaitQueue(part);
+    else this.advance();
   }
 
-  private moved(outcome: RouteOutcome): void {
-    if (this.isOver) return;
-    const { env, rerouteMsMax } = this.host;
+  private handleMoved(outcome: RouteOutcome): void {
+    if (this.isFinished) return;
+    const { env, rerouteMsMax } = this.deps;
     const { isWaiting } = this;
     this.firstMovedAtMs ??= env.monotonicMs();
-    const isOverdue = this.isLate && env.monotonicMs() - this.firstMovedAtMs >= rerouteMsMax;
-    if (isOverdue && !isWaiting) return this.end(replyTo(outcome));
-    for (const part of this.parts) this.leave(part);
+    const isOverdue = this.isTimedOut && env.monotonicMs() - this.firstMovedAtMs >= rerouteMsMax;
+    if (isOverdue && !isWaiting) return this.end(outcomeToReply(outcome));
+    for (const part of this.parts) this.leaveWaitQueue(part);
     this.route(isWaiting);
-    this.later();
+    this.scheduleRetry();
   }
 
-  /** `isKnown`: every key has been tried once, so the call may end at its timeout without trying the new slots. */
-  private route(isKnown: boolean): void {
-    const { parts, runOverSlots } = this.host.route();
-    this.runOverSlots = runOverSlots;
+  /** `wasTried`: every key has been tried once, so the call may end at its timeout without trying the new slots. */
+  private route(wasTried: boolean): void {
+    const { parts, runCrossSlot } = this.deps.route();
+    this.runCrossSlot = runCrossSlot;
     this.parts = parts.map((part, number) => ({
       ...part,
       number,
       leaderNodeId: undefined,
       next: 'command',
-      isKnown,
+      wasTried,
     }));
   }
 
-  private refused(part: OpenPart, sent: 'command' | 'probe', outcome: RouteOutcome): void {
-    if (this.isOver) return;
-    if (this.isLate && !part.isKnown) return this.end(replyTo(outcome));
+  private handleRejection(part: PartState, sent: 'command' | 'probe', outcome: RouteOutcome): void {
+    if (this.isFinished) return;
+    if (this.isTimedOut && !part.wasTried) return this.end(outcomeToReply(outcome));
     part.next ??= sent;
-    this.later();
+    this.scheduleRetry();
   }
 
-  private later(): void {
-    this.retry = this.host.env.after(RETRY_MS, () => {
-      this.retry = undefined;
-      this.goOn();
+  private scheduleRetry(): void {
+    this.retryTimer = this.deps.env.after(RETRY_MS, () => {
+      this.retryTimer = undefined;
+      this.advance();
     });
-    this.goOn();
+    this.advance();
   }
 
-  private end(ending: Ending): void {
-    if (this.isOver) return;
-    this.isOver = true;
+  private end(completion: Completion): void {
+    if (this.isFinished) return;
+    this.isFinished = true;
     this.timer?.cancel();
-    this.retry?.cancel();
-    this.host.calls.delete(this.host.queue.name);
-    for (const part of this.parts) this.leave(part);
+    this.retryTimer?.cancel();
+    this.deps.calls.delete(this.deps.queue.name);
+    for (const part of this.parts) this.leaveWaitQueue(part);
     const { unblocked } = this;
-    this.answer(ending);
-    unblocked?.settle(unblocked.ending === ending);
+    this.respond(completion);
+    unblocked?.settle(unblocked.completion === completion);
   }
 
-  private leave(part: OpenPart): void {
+  private leaveWaitQueue(part: PartState): void {
     const { leaderNodeId, groupId, number } = part;
     part.leaderNodeId = undefined;
-    if (leaderNodeId !== undefined) this.host.leave(leaderNodeId, groupId, this.host.queue.name, number);
+    if (leaderNodeId !== undefined) this.deps.leave(leaderNodeId, groupId, this.deps.queue.name, number);
   }
 }

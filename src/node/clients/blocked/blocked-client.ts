@@ -1,48 +1,48 @@
 /** A connection's side of blocking commands: starts its own calls, and unblocks other clients (CLIENT UNBLOCK). */
 import type { Args } from '../../../commands/core/command-spec.js';
-import { gate, isWrite, type Request } from '../../../commands/core/command-table.js';
-import { type Answer, CLOSE } from '../../../resp/handler.js';
+import { isWrite, type Request, resolveCommand } from '../../../commands/core/command-table.js';
+import { CLOSE, type ReplyCallback } from '../../../resp/handler.js';
 import type { Reply } from '../../../resp/reply.js';
-import { groupOfKey } from '../../../slot/model/table-layout.js';
-import type { UnblockedBy } from '../../routing/blocked-calls.js';
-import { CROSS_SLOT, replyTo } from '../../routing/error-replies.js';
+import { groupIdOfKey } from '../../../slot/model/table-layout.js';
+import type { UnblockMode } from '../../routing/blocked-calls.js';
+import { CROSS_SLOT, outcomeToReply } from '../../routing/error-replies.js';
 import type { RouteOutcome } from '../../routing/route.js';
-import { sendUnit } from '../../routing/send-dist-txn.js';
-import { askSlots } from '../../routing/send-to-slots.js';
+import { sendDistTxn } from '../../routing/send-dist-txn.js';
+import { sendToSlots } from '../../routing/send-to-slots.js';
 import type { SessionQueue } from '../../routing/session-queue.js';
-import { nameOfReader } from '../../routing/wire.js';
-import { type Asking, denialOf } from '../auth/acl-check.js';
-import type { SessionHost } from '../session-deps.js';
-import type { Client, SlotRequests } from '../slot-requests.js';
-import { BlockedCall, type CallHost, type CallRoute } from './blocked-call.js';
-import { firstPart, partsOf } from './call-parts.js';
+import { trackingSessionName } from '../../routing/wire.js';
+import { type AclClient, checkPermission } from '../auth/acl-check.js';
+import type { SessionDeps } from '../session-deps.js';
+import type { RoutingClient, SlotRequests } from '../slot-requests.js';
+import { BlockedCall, type BlockedCallDeps, type CallRoute } from './blocked-call.js';
+import { firstKeyPart, splitBySlot } from './call-parts.js';
 
-export interface BlockingSession extends Asking {
-  readonly host: SessionHost;
+export interface BlockingSession extends AclClient {
+  readonly deps: SessionDeps;
   readonly port: 'plain' | 'cluster';
   readonly queue: SessionQueue;
-  readonly slots: Pick<SlotRequests, 'planIn'>;
-  readonly scriptUser: Client['scriptUser'];
+  readonly slots: Pick<SlotRequests, 'planRequest'>;
+  readonly scriptUser: RoutingClient['scriptUser'];
 }
 
-const NO_KEYS = { names: [], orGone: false } as const;
+const NO_KEYS = { names: [], unblocksOnDelete: false } as const;
 
 export class BlockedClient {
   private call: BlockedCall | undefined;
   private request: Request | undefined;
-  private isGone = false;
-  private sendsNoMore = false;
+  private isDisconnected = false;
+  private isInputClosed = false;
 
   constructor(private readonly session: BlockingSession) {}
 
   /** Starts a blocking call. False: with these arguments the command doesn't block, and the caller must run it. */
-  begin(request: Request, answer: Answer): boolean {
-    const { timeoutMs, now } = request.row.waits!;
+  start(request: Request, respond: ReplyCallback): boolean {
+    const { timeoutMs, relativeArgs } = request.spec.blocking!;
     const ms = timeoutMs(request.argv);
     if (ms === undefined) return false;
-    const keys = now?.keys(request.argv) ?? [];
-    if (keys.length === 0) this.wait(request, ms, answer);
-    else void this.waitFromNow(request, keys, ms, answer);
+    const keys = relativeArgs?.keys(request.argv) ?? [];
+    if (keys.length === 0) this.wait(request, ms, respond);
+    else void this.waitFromNow(request, keys, ms, respond);
     return true;
   }
 
@@ -51,117 +51,122 @@ export class BlockedClient {
     request: Request,
     keys: readonly Buffer[],
     timeoutMs: number,
-    answer: Answer,
+    respond: ReplyCallback,
   ): Promise<void> {
-    const { env } = this.session.host.router;
-    const now = request.row.waits!.now!;
-    const dueMs = env.monotonicMs() + timeoutMs;
-    const outcomes = await this.ask(keys, now.question);
-    if (this.isGone) return answer(CLOSE);
+    const { env } = this.session.deps.router;
+    const now = request.spec.blocking!.relativeArgs!;
+    const deadlineMs = env.monotonicMs() + timeoutMs;
+    const outcomes = await this.queryKeys(keys, now.queryCommand);
+    if (this.isDisconnected) return respond(CLOSE);
     const failed = outcomes.find(({ kind }) => kind !== 'done');
-    if (failed !== undefined) return answer(replyTo(failed));
-    const fixed = gate(now.put(request.argv, outcomes.map(replyTo))) as Request;
-    this.wait(fixed, Math.max(0, dueMs - env.monotonicMs()), answer);
+    if (failed !== undefined) return respond(outcomeToReply(failed));
+    const resolved = resolveCommand(now.substitute(request.argv, outcomes.map(outcomeToReply))) as Request;
+    this.wait(resolved, Math.max(0, deadlineMs - env.monotonicMs()), respond);
   }
 
-  private async ask(
+  private async queryKeys(
     keys: readonly Buffer[],
-    question: (key: Buffer) => Args,
+    buildQuery: (key: Buffer) => Args,
   ): Promise<readonly RouteOutcome[]> {
-    const { current, queue } = this.session;
-    if (current.info === undefined) return [{ kind: 'refused', why: 'noLeader' }];
-    const answers = await askSlots(queue, current.info, 'read', (table) =>
-      keys.map((key) => ({ groupId: groupOfKey(table, key), argv: question(key) })),
+    const { context, queue } = this.session;
+    if (context.currentTable === undefined) return [{ kind: 'refused', reason: 'noLeader' }];
+    const results = await sendToSlots(queue, context.currentTable, 'read', (table) =>
+      keys.map((key) => ({ groupId: groupIdOfKey(table, key), argv: buildQuery(key) })),
     );
-    return answers.map(({ outcome }) => outcome);
+    return results.map(({ outcome }) => outcome);
   }
 
-  private wait(request: Request, timeoutMs: number, answer: Answer): void {
-    const { current } = this.session;
-    const table = current.info;
-    if (table === undefined) return answer(current.absence);
-    const refusal = this.refusalOf(request);
-    if (refusal !== undefined) return answer(refusal);
-    const kind = isWrite(request.row) ? 'write' : 'read';
+  private wait(request: Request, timeoutMs: number, respond: ReplyCallback): void {
+    const { context } = this.session;
+    const table = context.currentTable;
+    if (table === undefined) return respond(context.noTableError);
+    const rejection = this.checkRequest(request);
+    if (rejection !== undefined) return respond(rejection);
+    const kind = isWrite(request.spec) ? 'write' : 'read';
     this.request = request;
-    this.call = new BlockedCall(this.hostOf(request), { tableId: table.tableId, kind, timeoutMs }, answer);
-    this.call.begin();
+    this.call = new BlockedCall(
+      this.createCallDeps(request),
+      { tableId: table.tableId, kind, timeoutMs },
+      respond,
+    );
+    this.call.start();
     // The client has closed its sending side: try the command once, but don't block.
-    if (this.sendsNoMore) this.call.timeOut();
+    if (this.isInputClosed) this.call.timeOut();
   }
 
   get isWaiting(): boolean {
     return this.call?.isWaiting === true;
   }
 
-  /** The keys on which the client is blocked. `orGone`: deleting one also ends the call, with an error. */
-  get keys(): { readonly names: readonly string[]; readonly orGone: boolean } {
+  /** The keys on which the client is blocked. `unblocksOnDelete`: deleting one also ends the call, with an error. */
+  get keys(): { readonly names: readonly string[]; readonly unblocksOnDelete: boolean } {
     const { request, isWaiting } = this;
     if (request === undefined || !isWaiting) return NO_KEYS;
-    const { waits } = request.row;
-    const names = (waits?.keys?.(request.argv) ?? request.keys).map((key) => key.toString('latin1'));
-    return { names, orGone: waits?.isDue !== undefined };
+    const { blocking } = request.spec;
+    const names = (blocking?.keys?.(request.argv) ?? request.keys).map((key) => key.toString('latin1'));
+    return { names, unblocksOnDelete: blocking?.isReady !== undefined };
   }
 
-  gone(): void {
-    this.isGone = true;
-    this.call?.gone();
+  onDisconnect(): void {
+    this.isDisconnected = true;
+    this.call?.onDisconnect();
   }
 
   /** The client has closed its sending side. Commands that it sent before still run and are answered, but no longer block. */
   inputEnded(): void {
-    this.sendsNoMore = true;
+    this.isInputClosed = true;
     this.call?.timeOut();
   }
 
   /** Unblocks a client of this node. Resolves to whether it was blocked, in a table that this connection may use. */
-  async unblock(clientId: number, by: UnblockedBy): Promise<boolean> {
-    const { host, current } = this.session;
-    const mine = new Set(current.neighbours.map(({ tableId }) => tableId));
-    const session = `${host.incarnation}:${clientId}`;
-    const mayUse = (tableId: number): boolean => current.isOperator || mine.has(tableId);
+  async unblock(clientId: number, by: UnblockMode): Promise<boolean> {
+    const { deps, context } = this.session;
+    const usableTableIds = new Set(context.flushAllTables.map(({ tableId }) => tableId));
+    const session = `${deps.incarnation}:${clientId}`;
+    const mayUse = (tableId: number): boolean => context.isOperator || usableTableIds.has(tableId);
     // A session has the second name once it has used client tracking.
-    const names = [session, nameOfReader(host.router.nodeId, session)];
-    const ended = names.map((name) => host.router.forwarder.blocked.unblock(name, by, mayUse));
-    return (await Promise.all(ended)).includes(true);
+    const names = [session, trackingSessionName(deps.router.nodeId, session)];
+    const results = names.map((name) => deps.router.forwarder.blocked.unblock(name, by, mayUse));
+    return (await Promise.all(results)).includes(true);
   }
 
-  private refusalOf(request: Request): Reply | undefined {
-    const { current, host, port } = this.session;
-    const table = current.info;
-    if (table === undefined) return current.absence;
+  private checkRequest(request: Request): Reply | undefined {
+    const { context, deps, port } = this.session;
+    const table = context.currentTable;
+    if (table === undefined) return context.noTableError;
     // A user's rights may be revoked while the client is blocked.
-    const denied = host.topology().users && denialOf(host, this.session, request);
+    const denied = deps.topology().users && checkPermission(deps, this.session, request);
     if (denied !== undefined) return denied;
     if (port === 'plain') return undefined;
-    const plan = this.session.slots.planIn(table, request);
+    const plan = this.session.slots.planRequest(table, request);
     if ('redirect' in plan) return plan.redirect;
     return plan.kind === 'crossSlot' ? CROSS_SLOT : undefined;
   }
 
   private route(request: Request): CallRoute {
-    const { current, host, queue, scriptUser } = this.session;
-    const table = current.info;
+    const { context, deps, queue, scriptUser } = this.session;
+    const table = context.currentTable;
     if (table === undefined) return { parts: [] };
-    const parts = partsOf(request, table);
+    const parts = splitBySlot(request, table);
     if (parts !== undefined) return { parts };
-    const runOverSlots = (): Promise<RouteOutcome> => sendUnit(host, queue, [{ table, request }], scriptUser);
-    return { parts: firstPart(request, table), runOverSlots };
+    const runCrossSlot = (): Promise<RouteOutcome> =>
+      sendDistTxn(deps, queue, [{ table, request }], scriptUser);
+    return { parts: firstKeyPart(request, table), runCrossSlot };
   }
 
-  private hostOf(request: Request): CallHost {
-    const { env, forwarder, local, nodeId, settings } = this.session.host.router;
+  private createCallDeps(request: Request): BlockedCallDeps {
+    const { env, forwarder, local, nodeId, settings } = this.session.deps.router;
     return {
       env,
       calls: forwarder.blocked,
       queue: this.session.queue,
       leave(leaderNodeId, groupId, session, part) {
-        if (leaderNodeId === nodeId) local.leave(groupId, session, part);
-        else forwarder.leave(leaderNodeId, groupId, session, part);
+        if (leaderNodeId === nodeId) local.removeWaiter(groupId, session, part);
+        else forwarder.removeWaiter(leaderNodeId, groupId, session, part);
       },
       route: () => this.route(request),
       rerouteMsMax: settings.noLeaderTimeoutMs,
-      refusal: () => this.refusalOf(request),
+      rejection: () => this.checkRequest(request),
     };
   }
 }

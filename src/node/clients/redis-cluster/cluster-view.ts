@@ -1,41 +1,51 @@
 /** A table as CLUSTER commands describe it: which nodes lead and follow which of the 16,384 hash slots, and where they listen. */
 import { createHash } from 'node:crypto';
 import type { TableInfo } from '../../../cluster/topology.js';
-import { type Args, CommandError, type CommandRow } from '../../../commands/core/command-spec.js';
-import { findRow, gate } from '../../../commands/core/command-table.js';
-import { fromName } from '../../../commands/keys/key-intervals.js';
+import { type Args, CommandError, type CommandSpec } from '../../../commands/core/command-spec.js';
+import { lookupCommand, resolveCommand } from '../../../commands/core/command-table.js';
+import { inclusiveBound } from '../../../commands/keys/key-intervals.js';
 import type { ClusterRangeView, TableView } from '../../../commands/server/session.js';
 import type { Reply } from '../../../resp/reply.js';
 import { HASH_SLOTS, hash14, hashRangeOfSlot } from '../../../slot/model/hash-slot.js';
 import { isWithin } from '../../../slot/model/position.js';
-import { hashRangeOf, isByRange, type Slots, slotOf, slotOfKey } from '../../../slot/model/table-layout.js';
-import type { Leaders } from '../../routing/leader-cache.js';
-import { slotsWith } from '../../routing/scan-routing.js';
+import {
+  hashRangeOf,
+  isByRange,
+  slotOf,
+  slotOfKey,
+  type TableSlots,
+} from '../../../slot/model/table-layout.js';
+import type { LeaderCache } from '../../routing/leader-cache.js';
+import { slotsInRange } from '../../routing/scan-routing.js';
 import type { TopologyView } from '../../topology/topology-view.js';
 
-interface ViewHost {
+interface ClusterViewDeps {
   readonly nodeId: number;
-  readonly leaders: Leaders;
+  readonly leaders: LeaderCache;
   topology(): TopologyView;
   members(groupId: number): readonly number[];
   isReachable(nodeId: number): boolean;
 }
 
-type RunOnSlot = (slot: number, row: CommandRow, argv: Args) => Promise<Reply>;
+type RunOnSlot = (slot: number, row: CommandSpec, argv: Args) => Promise<Reply>;
 
 /** How long to wait for unknown leaders. Less than clients wait for CLUSTER SLOTS: ioredis allows a second. */
-const LEADERS_ASKED_MS = 500;
+const LEADER_LOOKUP_TIMEOUT_MS = 500;
 const POSITIONS_PER_HASH = 4294967296;
 /** The layout of a table that is missing: `run` then answers the error. */
-const NO_TABLE: Slots = { slots: 1, groups: [] };
+const NO_TABLE: TableSlots = { slots: 1, groups: [] };
 
 /** Forty hex digits that stay the same for a node's life. */
 export function clusterNodeName(clusterId: string, nodeId: number): string {
   return createHash('sha1').update(`${clusterId}/${nodeId}`).digest('hex');
 }
 
-export function clusterTableView(host: ViewHost, table: TableInfo | undefined, run: RunOnSlot): TableView {
-  const view = host.topology();
+export function clusterTableView(
+  deps: ClusterViewDeps,
+  table: TableInfo | undefined,
+  run: RunOnSlot,
+): TableView {
+  const view = deps.topology();
   const { clusterId } = view.topology;
   return {
     id: table?.tableId ?? 0,
@@ -47,42 +57,42 @@ export function clusterTableView(host: ViewHost, table: TableInfo | undefined, r
         clusterNodeName: clusterNodeName(clusterId, node.nodeId),
         host: node.host,
         clusterPort: node.clusterPort,
-        self: node.nodeId === host.nodeId,
-        reachable: node.nodeId === host.nodeId || host.isReachable(node.nodeId),
+        self: node.nodeId === deps.nodeId,
+        reachable: node.nodeId === deps.nodeId || deps.isReachable(node.nodeId),
       })),
     async ranges() {
       if (table === undefined) return [];
-      if (isByRange(table)) return shares(host);
+      if (isByRange(table)) return evenHashSlotRanges(deps);
       const groupIds = table.groups.map(({ groupId }) => groupId);
-      await host.leaders.allKnown(groupIds, LEADERS_ASKED_MS);
-      return rangesOf(host, table);
+      await deps.leaders.waitForLeaders(groupIds, LEADER_LOOKUP_TIMEOUT_MS);
+      return hashSlotRanges(deps, table);
     },
     countKeys: async (first, last) => (table === undefined ? [] : countKeys(first, last, table, run)),
-    keysIn: (first, last) => keysOf(first, last, table ?? NO_TABLE, run),
-    ask: (argv) => askOne(argv, table ?? NO_TABLE, run),
+    keysIn: (first, last) => scanHashSlots(first, last, table ?? NO_TABLE, run),
+    execute: (argv) => runOnKeySlot(argv, table ?? NO_TABLE, run),
   };
 }
 
 /** One range of hash slots for each slot of the table, sorted. */
-function rangesOf(host: ViewHost, table: TableInfo): ClusterRangeView[] {
+function hashSlotRanges(deps: ClusterViewDeps, table: TableInfo): ClusterRangeView[] {
   const ranges: ClusterRangeView[] = [];
   table.groups.forEach((group, slot) => {
-    const leader = host.leaders.of(group.groupId);
+    const leader = deps.leaders.get(group.groupId);
     const { first, last } = hashRangeOf(table, slot);
     if (last < first) return;
-    const followerNodeIds = host
+    const followerNodeIds = deps
       .members(group.groupId)
-      .filter((nodeId) => nodeId !== leader?.nodeId && host.topology().node(nodeId) !== undefined);
+      .filter((nodeId) => nodeId !== leader?.nodeId && deps.topology().node(nodeId) !== undefined);
     ranges.push({ first, last, leaderNodeId: leader?.nodeId, followerNodeIds, term: leader?.term ?? 0 });
   });
-  return ranges.sort((one, other) => one.first - other.first);
+  return ranges.sort((a, b) => a.first - b.first);
 }
 
 /** Ranges for a table by range, where any node serves any key: the hash slots are divided evenly among the reachable nodes. */
-function shares(host: ViewHost): ClusterRangeView[] {
-  const nodes = host
+function evenHashSlotRanges(deps: ClusterViewDeps): ClusterRangeView[] {
+  const nodes = deps
     .topology()
-    .topology.nodes.filter(({ nodeId }) => nodeId === host.nodeId || host.isReachable(nodeId));
+    .topology.nodes.filter(({ nodeId }) => nodeId === deps.nodeId || deps.isReachable(nodeId));
   return nodes.map(({ nodeId }, at) => {
     const { first, last } = hashRangeOfSlot(at, nodes.length);
     return { first, last, leaderNodeId: nodeId, followerNodeIds: [], term: 0 };
@@ -96,62 +106,59 @@ async function countKeys(
   run: RunOnSlot,
 ): Promise<readonly number[]> {
   const counts = new Array<number>(last - first + 1).fill(0);
-  for await (const keys of keysOf(first, last, table, run))
+  for await (const keys of scanHashSlots(first, last, table, run))
     for (const key of keys) counts[hash14(key) - first]!++;
   return counts;
 }
 
 /** The keys of these hash slots, in batches. A table by range has to be scanned whole. */
-async function* keysOf(
+async function* scanHashSlots(
   first: number,
   last: number,
-  table: Slots,
+  table: TableSlots,
   run: RunOnSlot,
 ): AsyncGenerator<readonly Buffer[]> {
-  const isAsked = (key: Buffer): boolean => isWithin(hash14(key), { from: first, to: last + 1 });
+  const isWanted = (key: Buffer): boolean => isWithin(hash14(key), { from: first, to: last + 1 });
   if (isByRange(table)) {
-    for (const slot of slotsWith(table)) yield* keysFrom(fromName(''), slot, isAsked, run);
+    for (const slot of slotsInRange(table)) yield* scanSlot(inclusiveBound(''), slot, isWanted, run);
     return;
   }
   for (let next = first; next <= last; ) {
     const slot = slotOf(table, next);
     const end = Math.min(last, hashRangeOf(table, slot).last);
-    yield* keysFrom(Buffer.from(String(next * POSITIONS_PER_HASH + 1)), slot, isAsked, run, end);
+    yield* scanSlot(Buffer.from(String(next * POSITIONS_PER_HASH + 1)), slot, isWanted, run, end);
     next = end + 1;
   }
 }
 
 /** Scans a slot from cursor `start`; in a table by hash it stops after hash slot `last`. */
-async function* keysFrom(
+async function* scanSlot(
   start: Buffer,
   slot: number,
-  isAsked: (key: Buffer) => boolean,
+  isWanted: (key: Buffer) => boolean,
   run: RunOnSlot,
   last = HASH_SLOTS,
 ): AsyncGenerator<readonly Buffer[]> {
-  const row = findRow([SCAN])!;
+  const row = lookupCommand([SCAN])!;
   for (let cursor = start; ; ) {
-    const reply = await run(slot, row, [SCAN, cursor, COUNT, MOST]);
+    const reply = await run(slot, row, [SCAN, cursor, COUNT, SCAN_BATCH_SIZE]);
     if (reply.kind === 'error') throw new CommandError(reply.text);
     const [next, found] = reply.kind === 'array' ? reply.items : [];
     const keys = found?.kind === 'array' ? found.items : [];
-    yield keys.flatMap((key) => (key.kind === 'bulk' && isAsked(key.bytes) ? [key.bytes] : []));
-    if (next?.kind !== 'bulk' || next.bytes.equals(ENDED)) return;
+    yield keys.flatMap((key) => (key.kind === 'bulk' && isWanted(key.bytes) ? [key.bytes] : []));
+    if (next?.kind !== 'bulk' || next.bytes.equals(END_CURSOR)) return;
     cursor = next.bytes;
     if (Math.floor((Number(cursor) - 1) / POSITIONS_PER_HASH) > last) return;
   }
 }
 
-const [SCAN, COUNT, MOST, ENDED] = ['scan', 'count', '10000', '0'].map((word) => Buffer.from(word)) as [
-  Buffer,
-  Buffer,
-  Buffer,
-  Buffer,
-];
+const [SCAN, COUNT, SCAN_BATCH_SIZE, END_CURSOR] = ['scan', 'count', '10000', '0'].map((arg) =>
+  Buffer.from(arg),
+) as [Buffer, Buffer, Buffer, Buffer];
 
 /** Runs a command on the slot of its first key. */
-function askOne(argv: Args, table: Slots, run: RunOnSlot): Promise<Reply> {
-  const request = gate(argv);
+function runOnKeySlot(argv: Args, table: TableSlots, run: RunOnSlot): Promise<Reply> {
+  const request = resolveCommand(argv);
   if (request.kind === 'refused') return Promise.resolve(request.reply);
-  return run(slotOfKey(table, request.keys[0]!), request.row, argv);
+  return run(slotOfKey(table, request.keys[0]!), request.spec, argv);
 }

@@ -7,32 +7,32 @@
  *
  * A hash without expiries has only the first tree.
  */
-import type { FieldTimes } from '../../model/value-body.js';
+import type { FieldExpirySummary } from '../../model/value-body.js';
 import type { EditableOrdered } from '../../model/value-handles.js';
 
 export interface ExpiringTrees {
   readonly members: EditableOrdered;
   readonly expiries: EditableOrdered;
-  readonly deaths: EditableOrdered;
+  readonly byExpiry: EditableOrdered;
 }
 
-export const EXPIRING_TREES = 3;
+export const EXPIRING_TREE_COUNT = 3;
 export const TIME_BYTES = 8;
 
-export function timeBytes(atMs: number): Buffer {
+export function encodeTime(atMs: number): Buffer {
   const out = Buffer.allocUnsafe(TIME_BYTES);
   out.writeBigUInt64BE(BigInt(atMs));
   return out;
 }
 
-export function timeIn(bytes: Buffer): number {
+export function decodeTime(bytes: Buffer): number {
   return Number(bytes.readBigUInt64BE(0));
 }
 
-export function fieldTimes({ members, deaths }: ExpiringTrees): FieldTimes | undefined {
-  const { count } = deaths;
-  const first = deaths.at(0);
+export function summarizeFieldExpiry({ members, byExpiry }: ExpiringTrees): FieldExpirySummary | undefined {
+  const { count } = byExpiry;
+  const first = byExpiry.at(0);
   if (first === undefined) return undefined;
-  const lastMs = count === members.count ? timeIn(deaths.at(count - 1)!.key) : undefined;
-  return { firstMs: timeIn(first.key), lastMs };
+  const lastMs = count === members.count ? decodeTime(byExpiry.at(count - 1)!.key) : undefined;
+  return { firstMs: decodeTime(first.key), lastMs };
 }

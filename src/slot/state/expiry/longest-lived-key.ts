@@ -1,12 +1,12 @@
 /** Remembers the written key that expires last, so that RANDOMKEY has a live key at hand when nearly all others have expired. */
 import type { KeyRecord } from '../../model/txn.js';
 
-export class LongestLived {
+export class LongestLivedKey {
   name: string | undefined;
   private expireAtMs = 0;
 
   /** Called for every change of a key; `record` is undefined if the key was deleted. */
-  changed(name: string, record: KeyRecord | undefined): void {
+  onKeyChanged(name: string, record: KeyRecord | undefined): void {
     const expireAtMs = record === undefined ? 0 : (record.expireAtMs ?? Number.POSITIVE_INFINITY);
     if (expireAtMs < this.expireAtMs && name !== this.name) return;
     this.name = name;

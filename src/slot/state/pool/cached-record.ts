@@ -1,25 +1,25 @@
 /**
  * One key in memory, and what it costs.
  */
-import { ownBytes, packed, unpacked } from '../../../util/bytes.js';
-import { type KeyHashes, keyOf, placeOf, positionOf } from '../../model/key-encoding.js';
+import { copyIfSmallSlice, fromLatin1, toLatin1 } from '../../../util/bytes.js';
+import { fromKeyName, hashPosition, type KeyHashes, keyHashesOf } from '../../model/key-encoding.js';
 import type { BytesRecord, CollectionRecord, KeyRecord, RowsRecord, StringRecord } from '../../model/txn.js';
-import { bodyBytes, type Generation, PAGED_BYTES, timesOf } from '../../model/value-body.js';
+import { bodyBytes, fieldExpiryOf, type Generation, PAGED_BYTES } from '../../model/value-body.js';
 
 /** A new version of a key is a new cached record; only what is derived or learned later is filled in. */
 export interface CachedRecord {
   /** The key as a latin1 string: the name under which maps hold it. Memory has no other copy. */
   readonly name: string;
   /** Undefined when the key is known not to exist. */
-  readonly record: KeptRecord | undefined;
-  /** The key's hash slot; `UNPLACED` until `placedHash14` is first asked for it. In a table by range it is always 0. */
+  readonly record: CompactRecord | undefined;
+  /** The key's hash slot; `HASH_UNKNOWN` until `hashSlotOf` is first asked for it. In a table by range it is always 0. */
   hash14: number;
   /** The key's 32-bit hash, known when `hash14` is. It is kept as a signed number: V8 makes no object of its own for that. */
   hash32: number;
   /** The expiry that the engine's index holds for this key, to be taken out when it changes. */
   storedExpireAtMs: number | undefined;
   /** Its index in the list of dirty records that it was added to (dirty-records.ts). */
-  dirtyAt: number | undefined;
+  dirtyIndex: number | undefined;
 }
 
 /**
@@ -27,11 +27,11 @@ export interface CachedRecord {
  * and garbage collection time, whatever it holds. Without an expiry, as for most keys, the record is just that string, which saves an
  * object. The empty string is a record too: compare with undefined.
  */
-export type KeptRecord = string | KeptText | StringRecord | CollectionRecord | HeadedRecord;
+export type CompactRecord = string | CompactString | StringRecord | CollectionRecord | RecordWithHead;
 
-type HeadedRecord = RowsRecord | BytesRecord;
+type RecordWithHead = RowsRecord | BytesRecord;
 
-export interface KeptText {
+export interface CompactString {
   readonly kind: 'text';
   readonly text: string;
   readonly expireAtMs: number;
@@ -40,93 +40,93 @@ export interface KeptText {
 /** Longer texts are Buffers: copying them at every read would cost more, and Buffers, unlike strings, are not in the heap, which has a bound. */
 const TEXT_BYTES_MAX = 256;
 
-export function keep(record: KeyRecord): KeptRecord {
+export function toCompactRecord(record: KeyRecord): CompactRecord {
   if (record.kind !== 'string' || !Buffer.isBuffer(record.value)) return record;
   const { value, expireAtMs } = record;
   if (value.length <= TEXT_BYTES_MAX) {
-    const text = packed(value);
+    const text = toLatin1(value);
     return expireAtMs === undefined ? text : { kind: 'text', text, expireAtMs };
   }
-  const own = ownBytes(value);
-  return own === value ? record : { ...record, value: own };
+  const ownedValue = copyIfSmallSlice(value);
+  return ownedValue === value ? record : { ...record, value: ownedValue };
 }
 
 /** The opposite of `keep`: the record in the form that handlers use. */
-export function toKeyRecord(record: KeptRecord): KeyRecord {
-  const text = textOf(record);
+export function toKeyRecord(record: CompactRecord): KeyRecord {
+  const text = shortStringOf(record);
   if (text === undefined) return record as KeyRecord;
-  return { kind: 'string', value: unpacked(text), expireAtMs: expiryOf(record) };
+  return { kind: 'string', value: fromLatin1(text), expireAtMs: expiryOf(record) };
 }
 
 /** The text of a small string. */
-export function textOf(record: KeptRecord): string | undefined {
+export function shortStringOf(record: CompactRecord): string | undefined {
   if (typeof record === 'string') return record;
   return record.kind === 'text' ? record.text : undefined;
 }
 
 /** When the key expires: at its own time, or with the last of its fields. */
-export function expiryOf(record: KeptRecord | undefined): number | undefined {
+export function expiryOf(record: CompactRecord | undefined): number | undefined {
   if (record === undefined || typeof record === 'string') return undefined;
   const { expireAtMs } = record;
-  return record.kind === 'hash' ? earlier(expireAtMs, timesOf(record.body)?.lastMs) : expireAtMs;
+  return record.kind === 'hash' ? minDefined(expireAtMs, fieldExpiryOf(record.body)?.lastMs) : expireAtMs;
 }
 
 /** Whether the key is a hash whose fields all expire before the key itself does. */
-export function expiresWithFields(record: KeptRecord | undefined): boolean {
+export function expiresWithFields(record: CompactRecord | undefined): boolean {
   return typeof record === 'object' && expiryOf(record) !== record.expireAtMs;
 }
 
 /** When something has to be removed: the key, or the first of its fields. The index of expiries has this time. */
-export function dueOf(record: KeptRecord | undefined): number | undefined {
+export function nextExpiryOf(record: CompactRecord | undefined): number | undefined {
   if (record === undefined || typeof record === 'string') return undefined;
   const { expireAtMs } = record;
-  return record.kind === 'hash' ? earlier(expireAtMs, timesOf(record.body)?.firstMs) : expireAtMs;
+  return record.kind === 'hash' ? minDefined(expireAtMs, fieldExpiryOf(record.body)?.firstMs) : expireAtMs;
 }
 
-function earlier(one: number | undefined, other: number | undefined): number | undefined {
-  if (one === undefined || other === undefined) return one ?? other;
-  return Math.min(one, other);
+function minDefined(a: number | undefined, b: number | undefined): number | undefined {
+  if (a === undefined || b === undefined) return a ?? b;
+  return Math.min(a, b);
 }
 
 /** The type that clients see. */
-export function kindOf(record: KeptRecord): KeyRecord['kind'] {
+export function recordKind(record: CompactRecord): KeyRecord['kind'] {
   return typeof record === 'string' || record.kind === 'text' ? 'string' : record.kind;
 }
 
 /** Stands for a hash slot that is not known yet: real ones are not negative. */
-export const UNPLACED = -1;
+export const HASH_UNKNOWN = -1;
 /** Stands for the hash of all keys in a table by range. */
 export const NOT_HASHED = 0;
 
 /** `before` is the key's cached record until now, whose hashes are taken over. Without one `hash14` begins as `place`. */
-export function makeCachedRecord(
+export function createCachedRecord(
   name: string,
-  record: KeptRecord | undefined,
+  record: CompactRecord | undefined,
   storedExpireAtMs: number | undefined,
-  place: typeof UNPLACED | typeof NOT_HASHED,
-  before?: CachedRecord,
+  initialHash: typeof HASH_UNKNOWN | typeof NOT_HASHED,
+  previous?: CachedRecord,
 ): CachedRecord {
-  const hash14 = before?.hash14 ?? place;
-  return { name, record, hash14, hash32: before?.hash32 ?? 0, storedExpireAtMs, dirtyAt: undefined };
+  const hash14 = previous?.hash14 ?? initialHash;
+  return { name, record, hash14, hash32: previous?.hash32 ?? 0, storedExpireAtMs, dirtyIndex: undefined };
 }
 
 /** The key's hash slot; computed at the first call, and stored in the cached record. */
-export function placedHash14(cached: CachedRecord): number {
-  if (cached.hash14 === UNPLACED) {
-    const place = placeOf(keyOf(cached.name));
-    cached.hash14 = place.hash14;
-    cached.hash32 = place.hash32 | 0;
+export function hashSlotOf(cached: CachedRecord): number {
+  if (cached.hash14 === HASH_UNKNOWN) {
+    const hashes = keyHashesOf(fromKeyName(cached.name));
+    cached.hash14 = hashes.hash14;
+    cached.hash32 = hashes.hash32 | 0;
   }
   return cached.hash14;
 }
 
-export function placeOfRecord(cached: CachedRecord): KeyHashes {
-  return { hash14: placedHash14(cached), hash32: cached.hash32 >>> 0 };
+export function hashesOfRecord(cached: CachedRecord): KeyHashes {
+  return { hash14: hashSlotOf(cached), hash32: cached.hash32 >>> 0 };
 }
 
 /** The key's position in hash order. */
 export function hashPositionOf(cached: CachedRecord): number {
-  return positionOf(placeOfRecord(cached));
+  return hashPosition(hashesOfRecord(cached));
 }
 
 /**
@@ -141,7 +141,7 @@ export function cachedBytes({ name, record }: CachedRecord): number {
   return RECORD_OVERHEAD_BYTES + 2 * name.length + valueBytes(record);
 }
 
-function valueBytes(record: KeptRecord | undefined): number {
+function valueBytes(record: CompactRecord | undefined): number {
   if (record === undefined) return 0;
   if (typeof record === 'string') return record.length;
   if (record.kind === 'text') return record.text.length;
@@ -153,7 +153,7 @@ function valueBytes(record: KeptRecord | undefined): number {
 }
 
 /** The generation that a record's pages belong to. */
-export function generationOf(record: KeptRecord | undefined): Generation | undefined {
+export function generationOf(record: CompactRecord | undefined): Generation | undefined {
   if (record === undefined || typeof record === 'string' || record.kind === 'text') return undefined;
   if (record.kind === 'string') return Buffer.isBuffer(record.value) ? undefined : record.value.generation;
   if ('bytes' in record) return typeof record.bytes === 'string' ? undefined : record.bytes.generation;

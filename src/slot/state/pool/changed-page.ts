@@ -1,18 +1,18 @@
 /**
  * A page of a sparse byte array (slot/state/values/sparse-bytes.ts) while a command changes it, until the change is published.
  *
- * Usually only a byte or two change. They are kept as a list, which the pool applies in place to a `PageInPlace` until the next checkpoint.
+ * Usually only a byte or two change. They are kept as a list, which the pool applies in place to a `MutablePage` until the next checkpoint.
  * So adding an element to a Bloom filter, with a bit in each of eight pages, copies none of them. If more changes, the page is copied.
  * Later commands of the same transaction read it like any other page.
  */
-import { type ByteList, contentOf, joinLists, listOf } from '../../tree/byte-list.js';
+import { type ByteList, byteListOf, concatLists, rawContent } from '../../tree/byte-list.js';
 import type { LeafPage, TreePage } from '../../tree/page.js';
 
 /** Most numbers in the list of changes (offset, byte, offset, ...): searching a longer list takes longer than copying the page. */
-const LIST_MAX = 16;
+const CHANGE_LIST_MAX = 16;
 
 /** Belongs to the pool: its bytes change, so nothing else may keep it from one command to the next. */
-class PageInPlace implements LeafPage {
+class MutablePage implements LeafPage {
   readonly kind = 'leaf';
   readonly width = 1;
   readonly strings: ByteList;
@@ -27,87 +27,88 @@ export class ChangedPage implements LeafPage {
   readonly width = 1;
   private readonly changes: number[] = [];
   /** All of its bytes, once more than a few are changed. */
-  private whole: Buffer | undefined;
+  private fullCopy: Buffer | undefined;
   private list: ByteList | undefined;
 
-  private readonly before: LeafPage | string;
+  private readonly base: LeafPage | string;
 
   /** `before` may be shorter than `length`: the rest is zeros. */
   constructor(
-    before: LeafPage | string,
+    base: LeafPage | string,
     private readonly length: number,
   ) {
     // Flatten, or the commands of a transaction would build a chain of pages that keep each other alive.
-    this.before = before instanceof ChangedPage ? pageOf(before.strings) : before;
+    this.base = base instanceof ChangedPage ? leafPage(base.strings) : base;
   }
 
   /** The byte at this offset; undefined: it is unchanged. */
-  at(place: number): number | undefined {
-    if (this.whole !== undefined) return this.whole[place];
+  at(offset: number): number | undefined {
+    if (this.fullCopy !== undefined) return this.fullCopy[offset];
     const { changes } = this;
-    for (let i = changes.length - 2; i >= 0; i -= 2) if (changes[i] === place) return changes[i + 1];
+    for (let i = changes.length - 2; i >= 0; i -= 2) if (changes[i] === offset) return changes[i + 1];
     return undefined;
   }
 
-  set(place: number, byte: number): void {
-    if (this.whole !== undefined) this.whole[place] = byte;
-    else if (this.changes.push(place, byte) > LIST_MAX) this.whole = this.copied();
+  set(offset: number, byte: number): void {
+    if (this.fullCopy !== undefined) this.fullCopy[offset] = byte;
+    else if (this.changes.push(offset, byte) > CHANGE_LIST_MAX) this.fullCopy = this.materialize();
   }
 
-  write(place: number, bytes: Buffer): void {
-    if (2 * bytes.length > LIST_MAX) {
-      this.whole ??= this.copied();
-      bytes.copy(this.whole, place);
-    } else for (const [i, byte] of bytes.entries()) this.set(place + i, byte);
+  write(offset: number, bytes: Buffer): void {
+    if (2 * bytes.length > CHANGE_LIST_MAX) {
+      this.fullCopy ??= this.materialize();
+      bytes.copy(this.fullCopy, offset);
+    } else for (const [i, byte] of bytes.entries()) this.set(offset + i, byte);
   }
 
   /** Copies at least the changed bytes into `out`, in which the page begins at `start` (which may be negative). */
-  copy(out: Buffer, start: number): void {
+  copyChangesTo(out: Buffer, start: number): void {
     if (start >= out.length || start + this.length <= 0) return;
-    if (this.whole === undefined) change(out, this.changes, start);
-    else this.whole.copy(out, Math.max(0, start), Math.max(0, -start));
+    if (this.fullCopy === undefined) applyChanges(out, this.changes, start);
+    else this.fullCopy.copy(out, Math.max(0, start), Math.max(0, -start));
   }
 
   get strings(): ByteList {
-    this.list ??= listOf([withoutZeros(this.whole ?? this.copied())]);
+    this.list ??= byteListOf([trimTrailingZeros(this.fullCopy ?? this.materialize())]);
     return this.list;
   }
 
-  /** Applies the changes in place to the pool's dirty page `own`, if they were made on that `PageInPlace`. Returns whether it did. */
-  changesInPlace(own: TreePage | undefined): boolean {
-    if (own !== this.before || !(own instanceof PageInPlace) || this.whole !== undefined) return false;
-    change(own.bytes, this.changes, 0);
+  /** Applies the changes in place to the pool's dirty page `own`, if they were made on that `MutablePage`. Returns whether it did. */
+  tryApplyInPlace(dirtyPage: TreePage | undefined): boolean {
+    if (dirtyPage !== this.base || !(dirtyPage instanceof MutablePage) || this.fullCopy !== undefined)
+      return false;
+    applyChanges(dirtyPage.bytes, this.changes, 0);
     return true;
   }
 
   /** The page as the pool keeps it. */
-  get settled(): LeafPage {
-    return this.whole === undefined ? new PageInPlace(this.copied()) : pageOf(this.strings);
+  get poolPage(): LeafPage {
+    return this.fullCopy === undefined ? new MutablePage(this.materialize()) : leafPage(this.strings);
   }
 
-  private copied(): Buffer {
-    const { before } = this;
-    const content = typeof before === 'string' ? before : contentOf(before.strings);
+  private materialize(): Buffer {
+    const { base } = this;
+    const content = typeof base === 'string' ? base : rawContent(base.strings);
     const bytes = Buffer.allocUnsafeSlow(this.length);
     if (typeof content === 'string') bytes.write(content, 'latin1');
     else content.copy(bytes);
     if (content.length < bytes.length) bytes.fill(0, content.length);
-    change(bytes, this.changes, 0);
+    applyChanges(bytes, this.changes, 0);
     return bytes;
   }
 }
 
 /** The same bytes in a page that never changes. */
-export function copyOf({ strings }: LeafPage): LeafPage {
-  return pageOf(joinLists([{ list: strings, from: 0, to: 1 }]));
+export function immutableCopy({ strings }: LeafPage): LeafPage {
+  return leafPage(concatLists([{ list: strings, from: 0, to: 1 }]));
 }
 
-function pageOf(strings: ByteList): LeafPage {
+function leafPage(strings: ByteList): LeafPage {
   return { kind: 'leaf', width: 1, strings };
 }
 
 /** Applies the list of changes at offset `start`, skipping those outside `bytes`. */
-function change(bytes: Buffer, changes: readonly number[], start: number): void {
+function applyChanges(bytes: Buffer, changes: readonly number[], start: number): void {
   for (let i = 0; i < changes.length; i += 2) {
     const at = start + changes[i]!;
     if (at >= 0 && at < bytes.length) bytes[at] = changes[i + 1]!;
@@ -115,7 +116,7 @@ function change(bytes: Buffer, changes: readonly number[], start: number): void 
 }
 
 /** Drops trailing zeros if they are more than half of the bytes. */
-function withoutZeros(bytes: Buffer): Buffer {
+function trimTrailingZeros(bytes: Buffer): Buffer {
   let end = bytes.length;
   while (end > 0 && bytes[end - 1] === 0) end--;
   return 2 * end < bytes.length ? bytes.subarray(0, end) : bytes;

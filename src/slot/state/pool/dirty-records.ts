@@ -3,58 +3,58 @@
  * scan finds those after a position without sorting them all. In a table by range, where all have the same hash slot, their names are kept in
  * order beside them.
  *
- * It has no map of names: a caller that adds a new version of a cached record passes the previous one, which holds its index (`dirtyAt`). A look-up
+ * It has no map of names: a caller that adds a new version of a cached record passes the previous one, which holds its index (`dirtyIndex`). A look-up
  * by name costs as much as the rest of a small write, and a map for each hash slot would be one for each cached record.
  */
 
 import { invariant } from '../../../util/assert.js';
 import type { ScanPosition } from '../../model/txn.js';
-import { type CachedRecord, cachedBytes, hashPositionOf, placedHash14 } from './cached-record.js';
-import { OrderedNames } from './sorted-name-index.js';
+import { type CachedRecord, cachedBytes, hashPositionOf, hashSlotOf } from './cached-record.js';
+import { SortedNameIndex } from './sorted-name-index.js';
 
 /** A range has 2^RANGE_BITS hash slots. */
-const RANGE_BITS = 5;
-const RANGE_POSITIONS = 2 ** (32 + RANGE_BITS);
+const BUCKET_BITS = 5;
+const BUCKET_POSITIONS = 2 ** (32 + BUCKET_BITS);
 const HASHES_END = 2 ** 46;
 
-const rangeAt = (position: number): number => Math.floor(position / RANGE_POSITIONS);
+const bucketAt = (position: number): number => Math.floor(position / BUCKET_POSITIONS);
 
 export class DirtyRecords {
-  private readonly ranges = new Map<number, CachedRecord[]>();
-  private readonly names: OrderedNames | undefined;
+  private readonly buckets = new Map<number, CachedRecord[]>();
+  private readonly names: SortedNameIndex | undefined;
   size = 0;
   bytes = 0;
 
   constructor(isByRange = false) {
-    if (isByRange) this.names = new OrderedNames();
+    if (isByRange) this.names = new SortedNameIndex();
   }
 
   /** Adds the newest version of a key's cached record; `before` is the one that it replaces in memory. */
-  put(cached: CachedRecord, before: CachedRecord | undefined): void {
-    const cachedRecords = this.rangeOf(placedHash14(cached) >>> RANGE_BITS);
-    if (cached.dirtyAt !== undefined)
+  put(cached: CachedRecord, previous: CachedRecord | undefined): void {
+    const cachedRecords = this.getOrCreateBucket(hashSlotOf(cached) >>> BUCKET_BITS);
+    if (cached.dirtyIndex !== undefined)
       invariant(false, 'a version of a record is added twice', { name: cached.name });
-    const at = before?.dirtyAt;
+    const at = previous?.dirtyIndex;
     this.bytes += cachedBytes(cached);
-    if (at !== undefined && cachedRecords[at] === before) {
-      this.bytes -= cachedBytes(before!);
-      cached.dirtyAt = at;
+    if (at !== undefined && cachedRecords[at] === previous) {
+      this.bytes -= cachedBytes(previous!);
+      cached.dirtyIndex = at;
       cachedRecords[at] = cached;
       return;
     }
-    cached.dirtyAt = cachedRecords.length;
+    cached.dirtyIndex = cachedRecords.length;
     cachedRecords.push(cached);
-    this.names?.add(cached.name, cached.dirtyAt);
+    this.names?.add(cached.name, cached.dirtyIndex);
     this.size++;
   }
 
   has(cached: CachedRecord): boolean {
-    if (cached.dirtyAt === undefined) return false;
-    return this.ranges.get(cached.hash14 >>> RANGE_BITS)?.[cached.dirtyAt] === cached;
+    if (cached.dirtyIndex === undefined) return false;
+    return this.buckets.get(cached.hash14 >>> BUCKET_BITS)?.[cached.dirtyIndex] === cached;
   }
 
   *[Symbol.iterator](): Iterator<CachedRecord> {
-    for (const cachedRecords of this.ranges.values()) yield* cachedRecords;
+    for (const cachedRecords of this.buckets.values()) yield* cachedRecords;
   }
 
   /** Records from one position on and before another, in no order; by default all. */
@@ -63,12 +63,12 @@ export class DirtyRecords {
     else if (typeof from === 'number') yield* this.betweenHashes(from, (to ?? HASHES_END) as number);
     else
       for (const at of this.names?.between(from, to as string | undefined) ?? [])
-        yield this.ranges.get(0)![at]!;
+        yield this.buckets.get(0)![at]!;
   }
 
   private *betweenHashes(from: number, to: number): Iterable<CachedRecord> {
-    for (let range = rangeAt(from); range * RANGE_POSITIONS < to; range++) {
-      for (const cached of this.ranges.get(range) ?? []) {
+    for (let bucket = bucketAt(from); bucket * BUCKET_POSITIONS < to; bucket++) {
+      for (const cached of this.buckets.get(bucket) ?? []) {
         const position = hashPositionOf(cached);
         if (position >= from && position < to) yield cached;
       }
@@ -76,27 +76,28 @@ export class DirtyRecords {
   }
 
   /** The position that lies `count` records after `from`; undefined when there are fewer. */
-  positionBehind(count: number, from: ScanPosition): ScanPosition | undefined {
-    if (typeof from === 'string') return this.names?.nameBehind(count, from);
-    let left = count;
-    for (let range = rangeAt(from); range * RANGE_POSITIONS < HASHES_END; range++) {
-      const cachedRecords = this.ranges.get(range) ?? [];
-      if (cachedRecords.length > left) {
+  positionAfter(count: number, from: ScanPosition): ScanPosition | undefined {
+    if (typeof from === 'string') return this.names?.nameAfter(count, from);
+    let remaining = count;
+    for (let bucket = bucketAt(from); bucket * BUCKET_POSITIONS < HASHES_END; bucket++) {
+      const cachedRecords = this.buckets.get(bucket) ?? [];
+      if (cachedRecords.length > remaining) {
         const positions = Float64Array.from(cachedRecords, hashPositionOf).sort();
         const first = positions.findIndex((position) => position >= from);
-        const found = first < 0 ? undefined : positions.subarray(first + left).find((one) => one > from);
+        const found =
+          first < 0 ? undefined : positions.subarray(first + remaining).find((candidate) => candidate > from);
         if (found !== undefined) return found;
       }
-      left = Math.max(0, left - cachedRecords.length);
+      remaining = Math.max(0, remaining - cachedRecords.length);
     }
     return undefined;
   }
 
-  private rangeOf(range: number): CachedRecord[] {
-    let cachedRecords = this.ranges.get(range);
+  private getOrCreateBucket(bucket: number): CachedRecord[] {
+    let cachedRecords = this.buckets.get(bucket);
     if (cachedRecords === undefined) {
       cachedRecords = [];
-      this.ranges.set(range, cachedRecords);
+      this.buckets.set(bucket, cachedRecords);
     }
     return cachedRecords;
   }

@@ -11,56 +11,56 @@ import type { Engine } from '../../../storage/engine/engine.js';
 import { EngineReopened } from '../../../storage/engine/reopening-engine.js';
 import { invariant } from '../../../util/assert.js';
 import { ChurnMap } from '../../../util/churn-map.js';
-import { nameOf } from '../../model/key-encoding.js';
-import { announceReading } from '../../model/long-running-commands.js';
+import { toKeyName } from '../../model/key-encoding.js';
+import { announceLongRead } from '../../model/long-running-commands.js';
 import type { PageNeed } from '../../model/txn.js';
-import { namesPin } from '../scan/scan-index.js';
-import { loadRange, type RangeCache } from '../scan/scan-index-loader.js';
+import { scanPinName } from '../scan/scan-index.js';
+import { type LoadProgress, loadScanRange } from '../scan/scan-index-loader.js';
 import type { SlotState } from '../slot-state.js';
-import { pinName } from './page-pool.js';
-import type { PoolFigures } from './pool-stats.js';
+import { pagePinName } from './page-pool.js';
+import type { PoolStats } from './pool-stats.js';
 import type { PoolMember, SharedPool } from './shared-pool.js';
 
 /** Share of its allowed memory that a slot keeps when it evicts: a little less than all, so that not every load evicts. */
-const KEPT_SHARE = 0.9;
+const EVICTION_TARGET_RATIO = 0.9;
 /**
  * Records or pages read from the engine at once. The event loop runs in between, and a checkpoint that ends meanwhile invalidates only the
  * slice that is being read.
  */
-const LOADED_AT_ONCE = 256;
+const LOAD_BATCH_SIZE = 256;
 /** Records and pages that are dropped before the event loop gets its turn. */
-const EVICTED_MAX = 2000;
+const EVICTIONS_PER_PASS_MAX = 2000;
 
 /** The slot (slot.ts) as its loader sees it. */
-export interface LoaderHost {
+export interface LoaderDeps {
   readonly env: Env;
   readonly disks: { readonly engine: Engine };
-  readonly shared: { readonly figures: PoolFigures; readonly pool: SharedPool };
-  announceBusy(forMs: number): void;
-  fatal(why: unknown): void;
+  readonly shared: { readonly stats: PoolStats; readonly pool: SharedPool };
+  announceStall(forMs: number): void;
+  fatal(error: unknown): void;
 }
 
 export class Loader {
   private readonly pins = new Pins();
   private readonly loadedBytes = new WeakMap<object, number>();
   /** While pins keep the pool over its bound, eviction is not tried again until the pool holds this much, ... */
-  private looksAgainAtBytes = 0;
+  private retryEvictionAtBytes = 0;
   /** ... or fewer names than this are pinned. */
-  private looksAgainAtPins = 0;
+  private retryEvictionBelowPins = 0;
   private shrinking = false;
   private readonly inFlight = new ChurnMap<string, Promise<void>>();
   /** The run that may now hold more than the pool. Others wait for it to end. */
-  private largeRun: object | undefined;
-  private readonly largeNext: (() => void)[] = [];
+  private oversizedOwner: object | undefined;
+  private readonly oversizedWaiters: (() => void)[] = [];
   /** The long read that was announced last. */
   private longRead = Promise.resolve();
   private readonly member: PoolMember;
 
   constructor(
-    private readonly host: LoaderHost,
+    private readonly deps: LoaderDeps,
     private readonly state: SlotState,
   ) {
-    this.member = host.shared.pool.join(() => host.env.defer(() => this.trim()));
+    this.member = deps.shared.pool.join(() => deps.env.defer(() => this.trim()));
   }
 
   /** Gives back the slot's share of the pool. */
@@ -69,57 +69,57 @@ export class Loader {
   }
 
   /** Resolves when `waiting` may run again; never rejects: an engine that can't be read stops the process. */
-  async load(needs: readonly PageNeed[], ranges: RangeCache, waiting: object): Promise<void> {
-    this.pins.add(waiting, needs);
-    this.host.shared.figures.faults++;
+  async load(needs: readonly PageNeed[], progress: LoadProgress, owner: object): Promise<void> {
+    this.pins.add(owner, needs);
+    this.deps.shared.stats.faults++;
     // Evict before the load, not after: the waiting run needs what is loaded.
     this.trim();
     try {
-      await this.loadAll(needs, ranges, waiting);
-    } catch (why) {
+      await this.loadAll(needs, progress, owner);
+    } catch (error) {
       // What is missing is asked for again by the next run.
-      if (!(why instanceof EngineReopened)) this.host.fatal(why);
+      if (!(error instanceof EngineReopened)) this.deps.fatal(error);
     }
   }
 
   /** Like `load`, for a run that can wait: of runs that hold more than the pool, one at a time goes on. */
-  async loadInTurn(needs: readonly PageNeed[], ranges: RangeCache, waiting: object): Promise<void> {
-    if (this.bytesFor(waiting) > this.member.shareBytes) {
-      while (this.largeRun !== undefined && this.largeRun !== waiting) {
-        await new Promise<void>((resolve) => this.largeNext.push(resolve));
+  async loadThrottled(needs: readonly PageNeed[], progress: LoadProgress, owner: object): Promise<void> {
+    if (this.bytesLoadedFor(owner) > this.member.shareBytes) {
+      while (this.oversizedOwner !== undefined && this.oversizedOwner !== owner) {
+        await new Promise<void>((resolve) => this.oversizedWaiters.push(resolve));
       }
-      this.largeRun = waiting;
+      this.oversizedOwner = owner;
     }
-    if (!needs.some(({ kind }) => kind === 'silence')) return this.load(needs, ranges, waiting);
+    if (!needs.some(({ kind }) => kind === 'silence')) return this.load(needs, progress, owner);
     // One at a time: otherwise all announced reads would follow each other, and nothing else would run in between.
-    this.longRead = this.longRead.then(() => this.load(needs, ranges, waiting));
+    this.longRead = this.longRead.then(() => this.load(needs, progress, owner));
     await this.longRead;
   }
 
   /** Bytes of pages loaded for this run so far. */
-  bytesFor(waiting: object): number {
-    return this.loadedBytes.get(waiting) ?? 0;
+  bytesLoadedFor(owner: object): number {
+    return this.loadedBytes.get(owner) ?? 0;
   }
 
   /** Called when the run has ended: what it loaded may be evicted, and what exceeds the bound is. */
-  ended(waiting: object): void {
-    const { figures } = this.host.shared;
-    figures.rerunsMost = Math.max(figures.rerunsMost, this.pins.loadsOf(waiting));
-    this.pins.ended(waiting);
-    if (this.largeRun === waiting) {
-      this.largeRun = undefined;
-      this.largeNext.shift()?.();
+  release(owner: object): void {
+    const { stats } = this.deps.shared;
+    stats.maxRetries = Math.max(stats.maxRetries, this.pins.loadCountOf(owner));
+    this.pins.unpinAll(owner);
+    if (this.oversizedOwner === owner) {
+      this.oversizedOwner = undefined;
+      this.oversizedWaiters.shift()?.();
     }
     this.trim();
   }
 
   trim(): void {
     const { cleanBytes } = this;
-    const roomBytes = this.member.roomFor(cleanBytes);
-    if (cleanBytes <= roomBytes || this.shrinking) return;
-    if (cleanBytes < this.looksAgainAtBytes && this.pins.size >= this.looksAgainAtPins) return;
-    this.evict(roomBytes);
-    this.member.roomFor(this.cleanBytes);
+    const budgetBytes = this.member.reportUsage(cleanBytes);
+    if (cleanBytes <= budgetBytes || this.shrinking) return;
+    if (cleanBytes < this.retryEvictionAtBytes && this.pins.size >= this.retryEvictionBelowPins) return;
+    this.evict(budgetBytes);
+    this.member.reportUsage(this.cleanBytes);
   }
 
   /** Clean bytes only: dirty records and pages have a bound of their own. */
@@ -127,82 +127,82 @@ export class Loader {
     return this.state.poolBytes - this.state.dirtyBytes;
   }
 
-  private evict(roomBytes: number): void {
+  private evict(budgetBytes: number): void {
     const { state, pins } = this;
-    const { figures } = this.host.shared;
-    const bytes = state.dirtyBytes + Math.floor(roomBytes * KEPT_SHARE);
-    const { records, pages, isCut } = state.evict(bytes, pins, EVICTED_MAX);
-    figures.recordsEvicted += records;
-    figures.pagesEvicted += pages;
-    const slackBytes = roomBytes * (1 - KEPT_SHARE);
-    this.looksAgainAtBytes = this.cleanBytes + slackBytes;
-    this.looksAgainAtPins = pins.size / 2;
-    if (!isCut) return;
-    this.looksAgainAtBytes = 0;
+    const { stats } = this.deps.shared;
+    const bytes = state.dirtyBytes + Math.floor(budgetBytes * EVICTION_TARGET_RATIO);
+    const { records, pages, hasMore } = state.evict(bytes, pins, EVICTIONS_PER_PASS_MAX);
+    stats.recordsEvicted += records;
+    stats.pagesEvicted += pages;
+    const slackBytes = budgetBytes * (1 - EVICTION_TARGET_RATIO);
+    this.retryEvictionAtBytes = this.cleanBytes + slackBytes;
+    this.retryEvictionBelowPins = pins.size / 2;
+    if (!hasMore) return;
+    this.retryEvictionAtBytes = 0;
     this.shrinking = true;
-    this.host.env.defer(() => {
+    this.deps.env.defer(() => {
       this.shrinking = false;
       this.trim();
     });
   }
 
-  private async loadAll(needs: readonly PageNeed[], ranges: RangeCache, waiting: object): Promise<void> {
+  private async loadAll(needs: readonly PageNeed[], progress: LoadProgress, owner: object): Promise<void> {
     const { state } = this;
-    const { figures } = this.host.shared;
-    const { engine } = this.host.disks;
+    const { stats } = this.deps.shared;
+    const { engine } = this.deps.disks;
     const keys = needs.flatMap((need) => (need.kind === 'record' ? [need.key] : []));
     const pages = needs.flatMap((need) => (need.kind === 'page' ? [need] : []));
-    await this.once(keys, nameOf, (some) => {
-      figures.recordsLoaded += some.length;
-      return state.load(some);
+    await this.loadDeduplicated(keys, toKeyName, (batch) => {
+      stats.recordsLoaded += batch.length;
+      return state.load(batch);
     });
-    await this.once(pages, pinName, async (some) => {
-      figures.pagesLoaded += some.length;
-      this.loadedBytes.set(waiting, this.bytesFor(waiting) + (await state.loadPages(some)));
+    await this.loadDeduplicated(pages, pagePinName, async (batch) => {
+      stats.pagesLoaded += batch.length;
+      this.loadedBytes.set(owner, this.bytesLoadedFor(owner) + (await state.loadPages(batch)));
     });
     for (const need of needs) {
       if (need.kind === 'expiries') await state.loadExpiries();
-      if (need.kind === 'range') await loadRange(engine, state, need.walk, ranges);
+      if (need.kind === 'range') await loadScanRange(engine, state, need.scanRange, progress);
       if (need.kind !== 'silence') continue;
-      await announceReading(this.host, need.entries);
+      await announceLongRead(this.deps, need.entries);
       // Allow twice as many entries, because each further announcement restarts the run.
-      ranges.announcedEntries = 2 * need.entries;
+      progress.announcedEntries = 2 * need.entries;
     }
   }
 
   /** Runs one load of each item at a time: other runs that lack the same wait for it. */
-  private async once<Item>(
+  private async loadDeduplicated<Item>(
     items: readonly Item[],
     nameOfItem: (item: Item) => string,
-    load: (some: readonly Item[]) => Promise<void>,
+    load: (batch: readonly Item[]) => Promise<void>,
   ): Promise<void> {
     const { inFlight } = this;
-    const others = new Set<Promise<void>>();
-    const own = items.filter((item) => {
-      const there = inFlight.get(nameOfItem(item));
-      if (there !== undefined) others.add(there);
-      return there === undefined;
+    const otherLoads = new Set<Promise<void>>();
+    const toLoad = items.filter((item) => {
+      const existingLoad = inFlight.get(nameOfItem(item));
+      if (existingLoad !== undefined) otherLoads.add(existingLoad);
+      return existingLoad === undefined;
     });
-    for (const some of slices(own)) {
-      const loading = load(some);
-      for (const item of some) inFlight.set(nameOfItem(item), loading);
+    for (const batch of batches(toLoad)) {
+      const loading = load(batch);
+      for (const item of batch) inFlight.set(nameOfItem(item), loading);
       try {
         await loading;
       } finally {
-        for (const item of some) {
+        for (const item of batch) {
           if (inFlight.get(nameOfItem(item)) === loading) inFlight.delete(nameOfItem(item));
         }
       }
     }
-    await Promise.all(others);
+    await Promise.all(otherLoads);
   }
 }
 
-function* slices<Item>(items: readonly Item[]): Iterable<readonly Item[]> {
-  for (let at = 0; at < items.length; at += LOADED_AT_ONCE) yield items.slice(at, at + LOADED_AT_ONCE);
+function* batches<Item>(items: readonly Item[]): Iterable<readonly Item[]> {
+  for (let at = 0; at < items.length; at += LOAD_BATCH_SIZE) yield items.slice(at, at + LOAD_BATCH_SIZE);
 }
 
-interface PinnedRun {
+interface OwnerPins {
   readonly names: Set<string>;
   loads: number;
 }
@@ -215,52 +215,52 @@ interface PinnedRun {
  * the size limit of a reply.
  */
 class Pins {
-  private readonly byRun = new ChurnMap<object, PinnedRun>();
+  private readonly byOwner = new ChurnMap<object, OwnerPins>();
   /** How many runs pin a name. */
-  private readonly runs = new ChurnMap<string, number>();
+  private readonly pinCounts = new ChurnMap<string, number>();
 
   /** Number of different names. */
   get size(): number {
-    return this.runs.size;
+    return this.pinCounts.size;
   }
 
   has(name: string): boolean {
-    return this.runs.has(name);
+    return this.pinCounts.has(name);
   }
 
   /** Pins for a run. `run` must be the same object each time. */
-  add(run: object, needs: readonly PageNeed[]): void {
-    let pinned = this.byRun.get(run);
+  add(owner: object, needs: readonly PageNeed[]): void {
+    let pinned = this.byOwner.get(owner);
     if (pinned === undefined) {
       pinned = { names: new Set(), loads: 0 };
-      this.byRun.set(run, pinned);
+      this.byOwner.set(owner, pinned);
     }
     pinned.loads++;
     for (const need of needs) {
-      if (need.kind === 'record') this.pin(pinned, nameOf(need.key));
-      if (need.kind === 'page') this.pin(pinned, pinName(need));
-      if (need.kind === 'range') this.pin(pinned, namesPin(need.walk));
+      if (need.kind === 'record') this.pin(pinned, toKeyName(need.key));
+      if (need.kind === 'page') this.pin(pinned, pagePinName(need));
+      if (need.kind === 'range') this.pin(pinned, scanPinName(need.scanRange));
     }
   }
 
   /** Loads that the run has asked for. */
-  loadsOf(run: object): number {
-    return this.byRun.get(run)?.loads ?? 0;
+  loadCountOf(owner: object): number {
+    return this.byOwner.get(owner)?.loads ?? 0;
   }
 
-  ended(run: object): void {
-    for (const name of this.byRun.get(run)?.names ?? []) {
-      const others = (this.runs.get(name) ?? 0) - 1;
-      if (others < 0) invariant(false, 'a name is unpinned twice', { name });
-      if (others === 0) this.runs.delete(name);
-      else this.runs.set(name, others);
+  unpinAll(owner: object): void {
+    for (const name of this.byOwner.get(owner)?.names ?? []) {
+      const remaining = (this.pinCounts.get(name) ?? 0) - 1;
+      if (remaining < 0) invariant(false, 'a name is unpinned twice', { name });
+      if (remaining === 0) this.pinCounts.delete(name);
+      else this.pinCounts.set(name, remaining);
     }
-    this.byRun.delete(run);
+    this.byOwner.delete(owner);
   }
 
-  private pin({ names }: PinnedRun, name: string): void {
+  private pin({ names }: OwnerPins, name: string): void {
     if (names.has(name)) return;
     names.add(name);
-    this.runs.set(name, (this.runs.get(name) ?? 0) + 1);
+    this.pinCounts.set(name, (this.pinCounts.get(name) ?? 0) + 1);
   }
 }

@@ -9,16 +9,16 @@
  * - A live key's page that is missing here is in the engine, unless it is a sparse page of zeros (slot/state/values/sparse-pages.ts).
  */
 
-import { DamageError } from '../../../storage/corruption.js';
+import { CorruptionError } from '../../../storage/corruption.js';
 import type { Engine } from '../../../storage/engine/engine.js';
 import { invariant } from '../../../util/assert.js';
 import { pageKey } from '../../model/page-keys.js';
 import type { Generation } from '../../model/value-body.js';
-import { decodePage, rowsOf, sizeOf } from '../../tree/page.js';
+import { cellCount, decodePage, pageSize } from '../../tree/page.js';
 import type { PageNumber, TreePage } from '../../tree/tree.js';
-import { isSparse, ZEROS } from '../values/sparse-pages.js';
+import { isSparse, ZERO_PAGE } from '../values/sparse-pages.js';
 import { ChangedPage } from './changed-page.js';
-import type { Evicted } from './pool-stats.js';
+import type { EvictionResult } from './pool-stats.js';
 
 /** A page in the pool. While it is dirty, its content is replaced or changed in place (changed-page.ts). A frozen page never changes. */
 export interface CachedPage {
@@ -26,11 +26,11 @@ export interface CachedPage {
   content: TreePage | undefined;
   bytes: number;
   /** True when it was read since the last search for pages to evict: it stays this time. So the upper levels of trees in use stay. */
-  used: boolean;
+  wasRecentlyUsed: boolean;
 }
 
 /** Pages of one generation. */
-class Shelf {
+class PageTable {
   readonly pages = new Map<PageNumber, CachedPage>();
   dirty = new Map<PageNumber, CachedPage>();
   /** Dirty pages from this number on are new: nothing in the engine refers to them until their checkpoint is written. */
@@ -41,36 +41,36 @@ class Shelf {
   constructor(
     readonly generation: Generation,
     /** True when all pages of the generation are in memory. */
-    public whole: boolean,
+    public isComplete: boolean,
   ) {}
 }
 
 /** Pages of one generation that are being written. */
-export interface FrozenShelf {
+export interface FrozenPageTable {
   readonly generation: Generation;
   readonly pages: ReadonlyMap<PageNumber, CachedPage>;
   readonly newFrom: PageNumber;
 }
 
 export interface FrozenPages {
-  readonly shelves: ReadonlyMap<string, FrozenShelf>;
+  readonly pageTables: ReadonlyMap<string, FrozenPageTable>;
   readonly retired: readonly Generation[];
   readonly bytes: number;
 }
 
-export interface PageOfGeneration {
+export interface PageId {
   readonly generation: Generation;
   readonly page: PageNumber;
 }
 
-export interface PlacedPage {
-  readonly shelf: Shelf;
+export interface EvictionCandidate {
+  readonly pageTable: PageTable;
   readonly page: PageNumber;
   readonly cached: CachedPage;
 }
 
 /** Names of what must stay in memory. */
-export interface Pinned {
+export interface PinSet {
   has(name: string): boolean;
 }
 
@@ -78,16 +78,16 @@ export interface Pinned {
 const PAGE_OVERHEAD_BYTES = 480;
 const ROW_OVERHEAD_BYTES = 4;
 /** An eviction examines at most this many pages for each one that it may drop, so that it doesn't hold up the event loop. */
-const LOOKED_AT_EACH = 5;
+const SCAN_FACTOR = 5;
 
 /** The name that pins a page. Its first character occurs in no key's name. */
-export function pinName({ generation, page }: PageOfGeneration): string {
+export function pagePinName({ generation, page }: PageId): string {
   return `\u{100}${generation.name}/${page}`;
 }
 
 export class PagePool {
-  private shelves = new Map<string, Shelf>();
-  private dirtyShelves = new Set<Shelf>();
+  private pageTables = new Map<string, PageTable>();
+  private dirtyPageTables = new Set<PageTable>();
   private retired: Generation[] = [];
   private frozen: FrozenPages | undefined;
   /** Bytes that the next freeze will take. */
@@ -95,49 +95,49 @@ export class PagePool {
   /** Counts calls of `retire` and `forget`, so that `load` notices one that came while it read. */
   private retirements = 0;
   /** The clock hand of eviction: each search goes on where the last one ended. */
-  private hand = this.round();
+  private clockHand = this.allPages();
   /** Pages examined since the last one was dropped. */
-  private passed = 0;
+  private scannedSinceEviction = 0;
   bytes = 0;
   /** The engine may have reclaim rows that were not processed yet. */
-  mayReclaim = true;
+  mayHaveReclaimRows = true;
   /** True while reclaim rows are being processed. */
   isBeingReclaimed = false;
 
   /** Whether the engine may have pages of retired generations, with or without a reclaim row. */
-  get mayHaveLeftovers(): boolean {
+  get mayHaveGarbage(): boolean {
     const retired = this.retired.length + (this.frozen?.retired.length ?? 0);
-    return this.mayReclaim || this.isBeingReclaimed || retired > 0;
+    return this.mayHaveReclaimRows || this.isBeingReclaimed || retired > 0;
   }
 
   get hasUnwritten(): boolean {
-    return this.dirtyShelves.size > 0 || this.retired.length > 0;
+    return this.dirtyPageTables.size > 0 || this.retired.length > 0;
   }
 
   /** Undefined when only the engine knows the page. */
-  find({ generation, page }: PageOfGeneration): TreePage | undefined {
-    const cached = this.shelves.get(generation.name)?.pages.get(page);
+  find({ generation, page }: PageId): TreePage | undefined {
+    const cached = this.pageTables.get(generation.name)?.pages.get(page);
     if (cached === undefined) return undefined;
     // Checked first: building the message costs more than all the rest.
     if (cached.content === undefined) invariant(false, 'a freed page is read', { ...generation, page });
-    cached.used = true;
+    cached.wasRecentlyUsed = true;
     return cached.content;
   }
 
   /** The newest version of each page of a live generation that the engine may not hold yet. */
   unwritten({ name }: Generation): ReadonlyMap<PageNumber, CachedPage> {
-    const pages = new Map(this.frozen?.shelves.get(name)?.pages);
-    for (const [page, cached] of this.shelves.get(name)?.dirty ?? []) pages.set(page, cached);
+    const pages = new Map(this.frozen?.pageTables.get(name)?.pages);
+    for (const [page, cached] of this.pageTables.get(name)?.dirty ?? []) pages.set(page, cached);
     return pages;
   }
 
-  holdsAll({ name }: Generation): boolean {
-    return this.shelves.get(name)?.whole === true;
+  isFullyCached({ name }: Generation): boolean {
+    return this.pageTables.get(name)?.isComplete === true;
   }
 
   /** Begins a generation: all of its pages will come through `publish`. */
-  begin(generation: Generation): void {
-    this.shelves.set(generation.name, new Shelf(generation, true));
+  addGeneration(generation: Generation): void {
+    this.pageTables.set(generation.name, new PageTable(generation, true));
   }
 
   /** Publishes what a run did; undefined frees a page. `newFrom`: the generation had no page of this number, or above, before the run. */
@@ -146,56 +146,56 @@ export class PagePool {
     pages: ReadonlyMap<PageNumber, TreePage | undefined>,
     newFrom: PageNumber,
   ): void {
-    const shelf = this.shelfOf(generation);
-    shelf.newFrom = Math.min(shelf.newFrom, newFrom);
-    this.dirtyShelves.add(shelf);
-    const { dirtyBytes } = shelf;
-    for (const [page, content] of pages) this.put(shelf, page, content);
-    this.unfrozenBytes += shelf.dirtyBytes - dirtyBytes;
+    const pageTable = this.getOrCreatePageTable(generation);
+    pageTable.newFrom = Math.min(pageTable.newFrom, newFrom);
+    this.dirtyPageTables.add(pageTable);
+    const { dirtyBytes } = pageTable;
+    for (const [page, content] of pages) this.put(pageTable, page, content);
+    this.unfrozenBytes += pageTable.dirtyBytes - dirtyBytes;
   }
 
   /** Drops a generation that no key holds any more. */
   retire(generation: Generation): void {
-    const shelf = this.shelves.get(generation.name);
-    if (shelf !== undefined) {
-      this.bytes -= shelf.bytes;
-      this.unfrozenBytes -= shelf.dirtyBytes;
-      this.dirtyShelves.delete(shelf);
-      this.shelves.delete(generation.name);
+    const pageTable = this.pageTables.get(generation.name);
+    if (pageTable !== undefined) {
+      this.bytes -= pageTable.bytes;
+      this.unfrozenBytes -= pageTable.dirtyBytes;
+      this.dirtyPageTables.delete(pageTable);
+      this.pageTables.delete(generation.name);
       // The eviction hand may still be iterating over this shelf.
-      shelf.pages.clear();
+      pageTable.pages.clear();
     }
     this.retired.push(generation);
     this.retirements++;
   }
 
   /** Forgets all pages, as the state was replaced. Frozen ones stay until they are written. */
-  forget(): void {
-    this.shelves = new Map();
-    this.hand = this.round();
-    this.dirtyShelves = new Set();
+  clear(): void {
+    this.pageTables = new Map();
+    this.clockHand = this.allPages();
+    this.dirtyPageTables = new Set();
     this.retired = [];
     this.bytes = 0;
     this.unfrozenBytes = 0;
-    this.mayReclaim = true;
+    this.mayHaveReclaimRows = true;
     this.retirements++;
   }
 
   freeze(): FrozenPages {
     invariant(this.frozen === undefined, 'pages are frozen over others that are not written');
-    const shelves = new Map<string, FrozenShelf>();
-    for (const shelf of this.dirtyShelves) {
-      shelves.set(shelf.generation.name, {
-        generation: shelf.generation,
-        pages: shelf.dirty,
-        newFrom: shelf.newFrom,
+    const pageTables = new Map<string, FrozenPageTable>();
+    for (const pageTable of this.dirtyPageTables) {
+      pageTables.set(pageTable.generation.name, {
+        generation: pageTable.generation,
+        pages: pageTable.dirty,
+        newFrom: pageTable.newFrom,
       });
-      shelf.dirty = new Map();
-      shelf.newFrom = Number.POSITIVE_INFINITY;
-      shelf.dirtyBytes = 0;
+      pageTable.dirty = new Map();
+      pageTable.newFrom = Number.POSITIVE_INFINITY;
+      pageTable.dirtyBytes = 0;
     }
-    this.frozen = { shelves, retired: this.retired, bytes: this.unfrozenBytes };
-    this.dirtyShelves = new Set();
+    this.frozen = { pageTables, retired: this.retired, bytes: this.unfrozenBytes };
+    this.dirtyPageTables = new Set();
     this.retired = [];
     this.unfrozenBytes = 0;
     return this.frozen;
@@ -211,13 +211,14 @@ export class PagePool {
     const { frozen } = this;
     this.frozen = undefined;
     if (frozen === undefined) return;
-    if (frozen.retired.length > 0) this.mayReclaim = true;
-    for (const [name, { pages }] of frozen.shelves) {
-      const shelf = this.shelves.get(name);
-      if (shelf === undefined) continue;
+    if (frozen.retired.length > 0) this.mayHaveReclaimRows = true;
+    for (const [name, { pages }] of frozen.pageTables) {
+      const pageTable = this.pageTables.get(name);
+      if (pageTable === undefined) continue;
       // A freed page's number is never asked for again.
       for (const [page, cached] of pages) {
-        if (cached.content === undefined && shelf.pages.get(page) === cached) this.drop(shelf, page, cached);
+        if (cached.content === undefined && pageTable.pages.get(page) === cached)
+          this.drop(pageTable, page, cached);
       }
     }
   }
@@ -229,32 +230,32 @@ export class PagePool {
   async load(
     engine: Engine,
     stateId: number,
-    needs: readonly PageOfGeneration[],
-    still: () => boolean,
+    needs: readonly PageId[],
+    isStillValid: () => boolean,
   ): Promise<number> {
     const { retirements } = this;
     const missing = needs.filter(
-      ({ generation, page }) => !this.shelves.get(generation.name)?.pages.has(page),
+      ({ generation, page }) => !this.pageTables.get(generation.name)?.pages.has(page),
     );
     const rows = await engine.getMany(
       missing.map(({ generation, page }) => pageKey(stateId, generation, page)),
     );
-    if (!still()) return 0;
+    if (!isStillValid()) return 0;
     const before = this.bytes;
     missing.forEach(({ generation, page }, i) => {
       const bytes = rows[i];
       // A missing page may belong to a generation that was retired meanwhile. Otherwise it is damage, and would fault again and again.
       if (bytes === undefined && retirements !== this.retirements) return;
       if (bytes === undefined && !isSparse(page))
-        throw new DamageError(
+        throw new CorruptionError(
           `engine: page ${page} of generation ${generation.name} of state ${stateId} is nowhere`,
         );
-      const shelf = this.shelfOf(generation);
-      if (shelf.pages.has(page)) return;
-      const content = bytes === undefined ? ZEROS : decodePage(bytes);
-      const cached = { content, bytes: costOf(content), used: false };
-      shelf.pages.set(page, cached);
-      this.grow(shelf, cached.bytes);
+      const pageTable = this.getOrCreatePageTable(generation);
+      if (pageTable.pages.has(page)) return;
+      const content = bytes === undefined ? ZERO_PAGE : decodePage(bytes);
+      const cached = { content, bytes: pageCost(content), wasRecentlyUsed: false };
+      pageTable.pages.set(page, cached);
+      this.grow(pageTable, cached.bytes);
     });
     return this.bytes - before;
   }
@@ -263,91 +264,91 @@ export class PagePool {
    * Drops clean pages until at most `bytes` are held, or `most` are dropped. A page that was read since the hand last passed gets a second
    * chance. Returns how many were dropped, and whether eviction should go on in the next turn of the event loop.
    */
-  evict(bytes: number, pinned: Pinned, most: number): Omit<Evicted, 'records'> {
+  evict(bytes: number, pinned: PinSet, limit: number): Omit<EvictionResult, 'records'> {
     let pages = 0;
-    for (let looked = 0; this.bytes > bytes; looked++) {
-      if (pages >= most || looked >= most * LOOKED_AT_EACH) return { pages, isCut: true };
+    for (let scanned = 0; this.bytes > bytes; scanned++) {
+      if (pages >= limit || scanned >= limit * SCAN_FACTOR) return { pages, hasMore: true };
       // Two rounds without finding any: the rest is dirty or pinned.
-      if (this.passed * PAGE_OVERHEAD_BYTES > 2 * this.bytes) break;
-      const next = this.hand.next();
-      this.passed++;
-      if (next.done) this.hand = this.round();
-      else if (this.mayDrop(next.value, pinned)) {
+      if (this.scannedSinceEviction * PAGE_OVERHEAD_BYTES > 2 * this.bytes) break;
+      const next = this.clockHand.next();
+      this.scannedSinceEviction++;
+      if (next.done) this.clockHand = this.allPages();
+      else if (this.canEvict(next.value, pinned)) {
         this.evictOne(next.value);
         pages++;
       }
     }
-    this.passed = 0;
-    return { pages, isCut: false };
+    this.scannedSinceEviction = 0;
+    return { pages, hasMore: false };
   }
 
-  private *round(): Generator<PlacedPage, undefined> {
-    for (const shelf of this.shelves.values())
-      for (const [page, cached] of shelf.pages) yield { shelf, page, cached };
+  private *allPages(): Generator<EvictionCandidate, undefined> {
+    for (const pageTable of this.pageTables.values())
+      for (const [page, cached] of pageTable.pages) yield { pageTable, page, cached };
   }
 
-  private mayDrop({ shelf, page, cached }: PlacedPage, pinned: Pinned): boolean {
-    const { used } = cached;
-    cached.used = false;
-    if (used || shelf.dirty.get(page) === cached) return false;
-    const { generation } = shelf;
-    const writing = this.frozen?.shelves.get(generation.name)?.pages;
-    return writing?.get(page) !== cached && !pinned.has(pinName({ generation, page }));
+  private canEvict({ pageTable, page, cached }: EvictionCandidate, pinned: PinSet): boolean {
+    const { wasRecentlyUsed } = cached;
+    cached.wasRecentlyUsed = false;
+    if (wasRecentlyUsed || pageTable.dirty.get(page) === cached) return false;
+    const { generation } = pageTable;
+    const frozenPages = this.frozen?.pageTables.get(generation.name)?.pages;
+    return frozenPages?.get(page) !== cached && !pinned.has(pagePinName({ generation, page }));
   }
 
-  private evictOne({ shelf, page, cached }: PlacedPage): void {
-    this.passed = 0;
-    this.drop(shelf, page, cached);
-    shelf.whole = false;
-    if (shelf.pages.size === 0) this.shelves.delete(shelf.generation.name);
+  private evictOne({ pageTable, page, cached }: EvictionCandidate): void {
+    this.scannedSinceEviction = 0;
+    this.drop(pageTable, page, cached);
+    pageTable.isComplete = false;
+    if (pageTable.pages.size === 0) this.pageTables.delete(pageTable.generation.name);
   }
 
-  private shelfOf(generation: Generation): Shelf {
+  private getOrCreatePageTable(generation: Generation): PageTable {
     const name = generation.name;
-    let shelf = this.shelves.get(name);
-    if (shelf === undefined) {
-      shelf = new Shelf(generation, false);
-      this.shelves.set(name, shelf);
+    let pageTable = this.pageTables.get(name);
+    if (pageTable === undefined) {
+      pageTable = new PageTable(generation, false);
+      this.pageTables.set(name, pageTable);
     }
-    return shelf;
+    return pageTable;
   }
 
-  private put(shelf: Shelf, page: PageNumber, changed: TreePage | undefined): void {
-    const before = shelf.dirty.get(page);
+  private put(pageTable: PageTable, page: PageNumber, changed: TreePage | undefined): void {
+    const before = pageTable.dirty.get(page);
     const isChanged = changed instanceof ChangedPage;
-    if (isChanged && changed.changesInPlace(before?.content)) return;
-    const content = isChanged ? changed.settled : changed;
-    const bytes = costOf(content);
-    const more = bytes - (before?.bytes ?? 0);
-    shelf.dirtyBytes += more;
+    if (isChanged && changed.tryApplyInPlace(before?.content)) return;
+    const content = isChanged ? changed.poolPage : changed;
+    const bytes = pageCost(content);
+    const deltaBytes = bytes - (before?.bytes ?? 0);
+    pageTable.dirtyBytes += deltaBytes;
     if (before !== undefined) {
       // The page is dirty and not frozen, so it may be changed in place.
       before.content = content;
       before.bytes = bytes;
-      this.grow(shelf, more);
+      this.grow(pageTable, deltaBytes);
       return;
     }
-    const cached = { content, bytes, used: false };
-    shelf.dirty.set(page, cached);
-    this.grow(shelf, bytes - (shelf.pages.get(page)?.bytes ?? 0));
-    shelf.pages.set(page, cached);
+    const cached = { content, bytes, wasRecentlyUsed: false };
+    pageTable.dirty.set(page, cached);
+    this.grow(pageTable, bytes - (pageTable.pages.get(page)?.bytes ?? 0));
+    pageTable.pages.set(page, cached);
   }
 
-  private grow(shelf: Shelf, more: number): void {
-    shelf.bytes += more;
-    this.bytes += more;
+  private grow(pageTable: PageTable, deltaBytes: number): void {
+    pageTable.bytes += deltaBytes;
+    this.bytes += deltaBytes;
   }
 
-  private drop(shelf: Shelf, page: PageNumber, cached: CachedPage): void {
-    if (shelf.dirty.get(page) === cached)
-      invariant(false, 'a page is dropped that is not written', { ...shelf.generation, page });
-    shelf.pages.delete(page);
-    shelf.bytes -= cached.bytes;
+  private drop(pageTable: PageTable, page: PageNumber, cached: CachedPage): void {
+    if (pageTable.dirty.get(page) === cached)
+      invariant(false, 'a page is dropped that is not written', { ...pageTable.generation, page });
+    pageTable.pages.delete(page);
+    pageTable.bytes -= cached.bytes;
     this.bytes -= cached.bytes;
   }
 }
 
-function costOf(content: TreePage | undefined): number {
-  const bytes = content === undefined ? 0 : sizeOf(content) + rowsOf(content) * ROW_OVERHEAD_BYTES;
+function pageCost(content: TreePage | undefined): number {
+  const bytes = content === undefined ? 0 : pageSize(content) + cellCount(content) * ROW_OVERHEAD_BYTES;
   return bytes + PAGE_OVERHEAD_BYTES;
 }

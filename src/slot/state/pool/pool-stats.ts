@@ -1,17 +1,17 @@
 /**
  * Counters of a node's buffer pools and reads, for metrics and INFO.
  */
-export interface PoolFigures {
+export interface PoolStats {
   /** Page faults that needed a load. */
   faults: number;
   /** The most times that one command had to run again after a page fault. */
-  rerunsMost: number;
+  maxRetries: number;
   recordsLoaded: number;
   pagesLoaded: number;
   recordsEvicted: number;
   pagesEvicted: number;
   /** Reads that were refused because they exceeded the memory limit of a single read. */
-  readsRefused: number;
+  readsRejected: number;
   /** Keys that reads found, and keys that they didn't find. */
   keysFound: number;
   keysMissed: number;
@@ -24,22 +24,22 @@ export interface PoolFigures {
 }
 
 /** What one eviction pass has dropped from the pool. */
-export interface Evicted {
+export interface EvictionResult {
   readonly records: number;
   readonly pages: number;
   /** The pass stopped early; the next turn of the event loop may drop more. */
-  readonly isCut: boolean;
+  readonly hasMore: boolean;
 }
 
-export function noPoolFigures(): PoolFigures {
+export function emptyPoolStats(): PoolStats {
   return {
     faults: 0,
-    rerunsMost: 0,
+    maxRetries: 0,
     recordsLoaded: 0,
     pagesLoaded: 0,
     recordsEvicted: 0,
     pagesEvicted: 0,
-    readsRefused: 0,
+    readsRejected: 0,
     keysFound: 0,
     keysMissed: 0,
     keysExpired: 0,

@@ -2,74 +2,75 @@
  * The order of a slot's records in memory and in the engine: hash order, or in a table by range the order of their names. Such a table also needs
  * SCAN cursors (slot/state/scan/cursors.ts), and a sample of recently written names to choose where to split (node/splits/split-key.ts).
  */
-import { type KeyHashes, placeOf } from '../../model/key-encoding.js';
+import { type KeyHashes, keyHashesOf } from '../../model/key-encoding.js';
 import { ALL_HASH_SLOTS, ALL_NAMES, type Interval, isWithin } from '../../model/position.js';
 import type { ScanPosition } from '../../model/txn.js';
 import { ScanCursors } from '../scan/cursors.js';
 import {
   type CachedRecord,
+  type CompactRecord,
+  createCachedRecord,
+  HASH_UNKNOWN,
   hashPositionOf,
-  type KeptRecord,
-  makeCachedRecord,
   NOT_HASHED,
-  UNPLACED,
 } from './cached-record.js';
 
 export class RecordOrder {
   readonly cursors: ScanCursors;
   /** Set for a table by range only. */
-  readonly written: WrittenNames | undefined;
+  readonly writeSampler: WriteSampler | undefined;
   /** All keys that a table can have. */
-  readonly whole: Interval;
-  private readonly place: typeof UNPLACED | typeof NOT_HASHED;
+  readonly tableInterval: Interval;
+  private readonly initialHash: typeof HASH_UNKNOWN | typeof NOT_HASHED;
 
   constructor(
     readonly isByRange: boolean,
     groupId: number,
   ) {
     this.cursors = new ScanCursors(groupId);
-    if (isByRange) this.written = new WrittenNames();
-    this.whole = isByRange ? ALL_NAMES : ALL_HASH_SLOTS;
-    this.place = isByRange ? NOT_HASHED : UNPLACED;
+    if (isByRange) this.writeSampler = new WriteSampler();
+    this.tableInterval = isByRange ? ALL_NAMES : ALL_HASH_SLOTS;
+    this.initialHash = isByRange ? NOT_HASHED : HASH_UNKNOWN;
   }
 
-  placeOf = (key: Buffer): KeyHashes => placeOf(key, this.isByRange);
+  hashesOf = (key: Buffer): KeyHashes => keyHashesOf(key, this.isByRange);
 
   positionOf(cached: CachedRecord): ScanPosition {
     return this.isByRange ? cached.name : hashPositionOf(cached);
   }
 
   /** `before` is the key's cached record until now. */
-  record(
+  createRecord(
     name: string,
-    record: KeptRecord | undefined,
+    record: CompactRecord | undefined,
     storedExpireAtMs?: number,
-    before?: CachedRecord,
+    previous?: CachedRecord,
   ): CachedRecord {
-    return makeCachedRecord(name, record, storedExpireAtMs, this.place, before);
+    return createCachedRecord(name, record, storedExpireAtMs, this.initialHash, previous);
   }
 }
 
 /** One of this many names is kept. */
-const EVERY = 16;
-const KEPT = 64;
-/** With fewer names than this, `mostIn` gives no result. */
-const FEWEST = 32;
+const SAMPLE_INTERVAL = 16;
+const SAMPLES_MAX = 64;
+/** With fewer names than this, `percentileRange` gives no result. */
+const SAMPLES_MIN = 32;
 
 /** Some of the names that were written lately: they show where a table by range is written to. */
-class WrittenNames {
+class WriteSampler {
   private readonly names: string[] = [];
-  private seen = 0;
+  private writeCount = 0;
 
-  saw(name: string): void {
-    if (this.seen % EVERY === 0) this.names[(this.seen / EVERY) % KEPT] = name;
-    this.seen++;
+  observe(name: string): void {
+    if (this.writeCount % SAMPLE_INTERVAL === 0)
+      this.names[(this.writeCount / SAMPLE_INTERVAL) % SAMPLES_MAX] = name;
+    this.writeCount++;
   }
 
   /** The 10th and 90th percentile of the sampled names in the interval; undefined when there are too few. */
-  mostIn(interval: Interval): readonly [low: string, high: string] | undefined {
-    const inOrder = this.names.filter((name) => isWithin(name, interval)).sort();
-    const outside = Math.floor(inOrder.length / 10);
-    return inOrder.length < FEWEST ? undefined : [inOrder[outside]!, inOrder.at(-1 - outside)!];
+  percentileRange(interval: Interval): readonly [low: string, high: string] | undefined {
+    const sorted = this.names.filter((name) => isWithin(name, interval)).sort();
+    const tailCount = Math.floor(sorted.length / 10);
+    return sorted.length < SAMPLES_MIN ? undefined : [sorted[tailCount]!, sorted.at(-1 - tailCount)!];
   }
 }

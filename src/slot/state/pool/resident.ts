@@ -3,23 +3,23 @@
  */
 import type { Engine } from '../../../storage/engine/engine.js';
 import { InternalRecords, loadInternalRecords } from '../../model/internal-records.js';
-import { EXPIRIES_KEPT, ExpiryWindow, loadExpiry } from '../expiry/expiry-window.js';
+import { EXPIRY_WINDOW_SIZE, ExpiryWindow, loadExpiryWindow } from '../expiry/expiry-window.js';
 
-export interface Resident {
+export interface ResidentState {
   readonly expiry: ExpiryWindow;
   readonly internal: InternalRecords;
 }
 
 /** The resident part of an empty state. */
-export function noResident(expiriesKept = EXPIRIES_KEPT): Resident {
-  return { expiry: new ExpiryWindow(true, expiriesKept), internal: new InternalRecords() };
+export function emptyResidentState(expiryWindowSize = EXPIRY_WINDOW_SIZE): ResidentState {
+  return { expiry: new ExpiryWindow(true, expiryWindowSize), internal: new InternalRecords() };
 }
 
-export async function loadResident(
+export async function loadResidentState(
   engine: Engine,
   stateId: number,
-  expiriesKept = EXPIRIES_KEPT,
-): Promise<Resident> {
-  const expiry = await loadExpiry(engine, stateId, expiriesKept);
+  expiryWindowSize = EXPIRY_WINDOW_SIZE,
+): Promise<ResidentState> {
+  const expiry = await loadExpiryWindow(engine, stateId, expiryWindowSize);
   return { expiry, internal: await loadInternalRecords(engine, stateId) };
 }

@@ -12,13 +12,13 @@
  * The share of the pool that is kept free for new loads while slots above their share give memory back. They are asked again only after
  * this much more was loaded: until then they are still evicting, or can't.
  */
-const RESERVED_PART = 1 / 64;
+const RESERVE_RATIO = 1 / 64;
 
 export class SharedPool {
   private readonly members = new Set<PoolMember>();
   private heldBytes = 0;
   /** Slots above their share are not asked again to give way until `heldBytes` reaches this. */
-  private callsAtBytes = 0;
+  private nextShrinkAtBytes = 0;
 
   /** `poolBytes` may change: what exceeds it is evicted with the next load. */
   constructor(private readonly settings: { readonly poolBytes: number }) {}
@@ -31,9 +31,9 @@ export class SharedPool {
     return this.bytesMax / Math.max(1, this.members.size);
   }
 
-  /** `giveWay` is called when other slots need memory that this one holds beyond its share. */
-  join(giveWay: () => void): PoolMember {
-    const member = new PoolMember(this, giveWay);
+  /** `shrink` is called when other slots need memory that this one holds beyond its share. */
+  join(shrink: () => void): PoolMember {
+    const member = new PoolMember(this, shrink);
     this.members.add(member);
     return member;
   }
@@ -43,24 +43,24 @@ export class SharedPool {
   }
 
   /** Notes how much a member holds, and returns how much it may hold. */
-  roomOf(member: PoolMember, heldBytes: number): number {
+  reportUsage(member: PoolMember, heldBytes: number): number {
     if (!this.members.has(member)) return heldBytes;
     this.heldBytes += heldBytes - member.heldBytes;
     member.heldBytes = heldBytes;
-    const excess = this.heldBytes - this.bytesMax * (1 - RESERVED_PART);
+    const excess = this.heldBytes - this.bytesMax * (1 - RESERVE_RATIO);
     if (excess <= 0) {
-      this.callsAtBytes = 0;
+      this.nextShrinkAtBytes = 0;
       return heldBytes;
     }
     const { shareBytes } = this;
     if (heldBytes > shareBytes) return Math.max(shareBytes, heldBytes - excess);
-    if (this.heldBytes >= this.callsAtBytes) this.callUpon(shareBytes);
+    if (this.heldBytes >= this.nextShrinkAtBytes) this.requestShrink(shareBytes);
     return heldBytes;
   }
 
-  private callUpon(shareBytes: number): void {
-    this.callsAtBytes = this.heldBytes + this.bytesMax * RESERVED_PART;
-    for (const member of this.members) if (member.heldBytes > shareBytes) member.giveWay();
+  private requestShrink(shareBytes: number): void {
+    this.nextShrinkAtBytes = this.heldBytes + this.bytesMax * RESERVE_RATIO;
+    for (const member of this.members) if (member.heldBytes > shareBytes) member.shrink();
   }
 }
 
@@ -71,15 +71,15 @@ export class PoolMember {
 
   constructor(
     private readonly pool: SharedPool,
-    readonly giveWay: () => void,
+    readonly shrink: () => void,
   ) {}
 
   get shareBytes(): number {
     return this.pool.shareBytes;
   }
 
-  roomFor(heldBytes: number): number {
-    return this.pool.roomOf(this, heldBytes);
+  reportUsage(heldBytes: number): number {
+    return this.pool.reportUsage(this, heldBytes);
   }
 
   leave(): void {

@@ -4,62 +4,65 @@
  *
  * Names are stored in short sorted arrays (*runs*), so an insert moves few of them. Names that arrive in ascending order fill each run completely.
  */
-const RUN_MAX = 512;
+const CHUNK_SIZE_MAX = 512;
 
-interface Run {
+interface Chunk {
   readonly names: string[];
-  readonly places: number[];
+  readonly indexes: number[];
 }
 
-export class OrderedNames {
+export class SortedNameIndex {
   /** Runs, none of them empty; all names of a run come before the next one's. */
-  private readonly runs: Run[] = [];
+  private readonly chunks: Chunk[] = [];
 
   /** Adds a name that is not there yet. */
-  add(name: string, place: number): void {
-    const runAt = this.runOf(name);
-    const run = this.runs[runAt];
-    if (run === undefined || (run.names.length === RUN_MAX && run.names.at(-1)! < name)) {
-      this.runs.splice(runAt + 1, 0, { names: [name], places: [place] });
+  add(name: string, index: number): void {
+    const chunkIndex = this.chunkIndexOf(name);
+    const chunk = this.chunks[chunkIndex];
+    if (chunk === undefined || (chunk.names.length === CHUNK_SIZE_MAX && chunk.names.at(-1)! < name)) {
+      this.chunks.splice(chunkIndex + 1, 0, { names: [name], indexes: [index] });
       return;
     }
-    const at = firstFrom(run.names, name);
-    run.names.splice(at, 0, name);
-    run.places.splice(at, 0, place);
-    if (run.names.length <= RUN_MAX) return;
-    const half = RUN_MAX >>> 1;
-    this.runs.splice(runAt + 1, 0, { names: run.names.splice(half), places: run.places.splice(half) });
+    const at = lowerBound(chunk.names, name);
+    chunk.names.splice(at, 0, name);
+    chunk.indexes.splice(at, 0, index);
+    if (chunk.names.length <= CHUNK_SIZE_MAX) return;
+    const half = CHUNK_SIZE_MAX >>> 1;
+    this.chunks.splice(chunkIndex + 1, 0, {
+      names: chunk.names.splice(half),
+      indexes: chunk.indexes.splice(half),
+    });
   }
 
   /** The places of the names in [from, to). */
   *between(from: string, to: string | undefined): Iterable<number> {
-    for (let runAt = this.runOf(from); runAt < this.runs.length; runAt++) {
-      const { names, places } = this.runs[runAt]!;
-      for (let at = firstFrom(names, from); at < names.length; at++) {
+    for (let chunkIndex = this.chunkIndexOf(from); chunkIndex < this.chunks.length; chunkIndex++) {
+      const { names, indexes } = this.chunks[chunkIndex]!;
+      for (let at = lowerBound(names, from); at < names.length; at++) {
         if (to !== undefined && names[at]! >= to) return;
-        yield places[at]!;
+        yield indexes[at]!;
       }
     }
   }
 
   /** The name that lies `count` names after `from`; undefined when there are fewer. */
-  nameBehind(count: number, from: string): string | undefined {
-    let left = count;
-    for (let runAt = this.runOf(from); runAt < this.runs.length; runAt++) {
-      const { names } = this.runs[runAt]!;
-      const at = firstFrom(names, from);
-      if (at + left < names.length) return names[at + left];
-      left -= names.length - at;
+  nameAfter(count: number, from: string): string | undefined {
+    let remaining = count;
+    for (let chunkIndex = this.chunkIndexOf(from); chunkIndex < this.chunks.length; chunkIndex++) {
+      const { names } = this.chunks[chunkIndex]!;
+      const at = lowerBound(names, from);
+      if (at + remaining < names.length) return names[at + remaining];
+      remaining -= names.length - at;
     }
     return undefined;
   }
 
   /** Index of the last run that begins at the name or before it, or of the first. */
-  private runOf(name: string): number {
-    let [low, high] = [0, this.runs.length - 1];
+  private chunkIndexOf(name: string): number {
+    let [low, high] = [0, this.chunks.length - 1];
     while (low < high) {
       const middle = (low + high + 1) >>> 1;
-      if (this.runs[middle]!.names[0]! <= name) low = middle;
+      if (this.chunks[middle]!.names[0]! <= name) low = middle;
       else high = middle - 1;
     }
     return low;
@@ -67,7 +70,7 @@ export class OrderedNames {
 }
 
 /** How many names come before this one. */
-function firstFrom(names: readonly string[], name: string): number {
+function lowerBound(names: readonly string[], name: string): number {
   let [low, high] = [0, names.length];
   while (low < high) {
     const middle = (low + high) >>> 1;

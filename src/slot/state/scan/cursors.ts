@@ -7,22 +7,22 @@
  * A replica that doesn't know a cursor, because another replica issued it or newer ones displaced it, scans the slot from its start: keys may then
  * repeat, but none is missed. The group in the cursor leads to the slot, whichever node is asked.
  */
-import { hash32, keyOf } from '../../model/key-encoding.js';
+import { fromKeyName, hash32 } from '../../model/key-encoding.js';
 
-const HASHES = 4294967296;
-const GROUPS = 2 ** 20 - 1;
+const HASH_SPACE = 4294967296;
+const GROUP_ID_SPACE = 2 ** 20 - 1;
 /** Most names that are remembered, each for a scan that may go on. */
 const CURSORS_MAX = 4096;
 /** Bytes of names that are remembered. */
 const BYTES_MAX = 1_048_576;
 
 /** The cursor of a SCAN that stands at the start of the group's slot. */
-export function firstCursorOf(groupId: number): number {
-  return (1 + (groupId % GROUPS)) * HASHES;
+export function startCursorOf(groupId: number): number {
+  return (1 + (groupId % GROUP_ID_SPACE)) * HASH_SPACE;
 }
 
-export function isOfGroup(cursor: number, groupId: number): boolean {
-  return Math.floor(cursor / HASHES) * HASHES === firstCursorOf(groupId);
+export function isCursorOfGroup(cursor: number, groupId: number): boolean {
+  return Math.floor(cursor / HASH_SPACE) * HASH_SPACE === startCursorOf(groupId);
 }
 
 export class ScanCursors {
@@ -32,24 +32,24 @@ export class ScanCursors {
 
   constructor(private readonly groupId: number) {}
 
-  of(name: string): number {
-    let hash = hash32(keyOf(name)) || 1;
-    while ((this.names.get(hash) ?? name) !== name) hash = (hash + 1) % HASHES || 1;
-    this.forget(hash);
+  cursorFor(name: string): number {
+    let hash = hash32(fromKeyName(name)) || 1;
+    while ((this.names.get(hash) ?? name) !== name) hash = (hash + 1) % HASH_SPACE || 1;
+    this.evict(hash);
     this.names.set(hash, name);
     this.bytes += name.length;
     for (const oldest of this.names.keys()) {
       if (this.names.size === 1 || (this.names.size <= CURSORS_MAX && this.bytes <= BYTES_MAX)) break;
-      this.forget(oldest);
+      this.evict(oldest);
     }
-    return firstCursorOf(this.groupId) + hash;
+    return startCursorOf(this.groupId) + hash;
   }
 
-  find(cursor: number): string | undefined {
-    return isOfGroup(cursor, this.groupId) ? this.names.get(cursor % HASHES) : undefined;
+  nameFor(cursor: number): string | undefined {
+    return isCursorOfGroup(cursor, this.groupId) ? this.names.get(cursor % HASH_SPACE) : undefined;
   }
 
-  private forget(hash: number): void {
+  private evict(hash: number): void {
     this.bytes -= this.names.get(hash)?.length ?? 0;
     this.names.delete(hash);
   }

@@ -7,19 +7,19 @@
  *   row   u8 type, and 0x80 where it expires | u8 length of the rank, or 0xff and u32 | f64 expireAtMs, where it expires | rank
  */
 import { invariant } from '../../../util/assert.js';
-import { packed, unpacked } from '../../../util/bytes.js';
+import { fromLatin1, toLatin1 } from '../../../util/bytes.js';
 import { MODULE_KINDS } from '../../../util/module-kinds.js';
-import type { KeyRecord, ScanPosition, WantedName } from '../../model/txn.js';
+import type { KeyFilter, KeyRecord, ScanPosition } from '../../model/txn.js';
 import {
   type CachedRecord,
+  type CompactRecord,
   expiryOf,
-  type KeptRecord,
-  kindOf,
-  placeOfRecord,
+  hashesOfRecord,
+  recordKind,
 } from '../pool/cached-record.js';
 
 /** A key that a scan meets, expired or not. */
-export interface Found {
+export interface ScanEntry {
   readonly position: ScanPosition;
   readonly key: Buffer;
   readonly kind: KeyRecord['kind'];
@@ -27,11 +27,11 @@ export interface Found {
 }
 
 /** The keys that a walk has found so far. */
-export interface GrowingPage {
-  readonly rows: Found[];
+export interface ScanPageBuilder {
+  readonly rows: ScanEntry[];
   /** Keys that are still to be looked at. */
-  left: number;
-  readonly wants: WantedName | undefined;
+  remaining: number;
+  readonly filter: KeyFilter | undefined;
 }
 
 const KINDS: readonly KeyRecord['kind'][] = [
@@ -43,19 +43,19 @@ const KINDS: readonly KeyRecord['kind'][] = [
   'stream',
   ...MODULE_KINDS,
 ];
-const EXPIRES = 0x80;
-const LONG = 0xff;
-const PLACE_BYTES = 6;
+const EXPIRY_FLAG = 0x80;
+const LONG_LENGTH_MARKER = 0xff;
+const HASH_PREFIX_BYTES = 6;
 /** Free space for later keys, so that not every new one makes all be copied. */
-const FREE_BYTES = 512;
+const SPARE_BYTES = 512;
 /** Bytes of the objects around the names. */
 const OVERHEAD_BYTES = 300;
 
-export class NamesBlock {
+export class ScanIndexBlock {
   private bytes: Buffer;
   private usedBytes = 0;
   /** True when it was read since the last search for blocks to evict: it stays this time. */
-  isUsed = true;
+  wasRecentlyUsed = true;
 
   /** The block has every key with a rank in [from, to); `to` undefined: to the slot's end. It isn't evicted while `pin` is pinned (slot/state/pool/loader.ts). */
   constructor(
@@ -63,7 +63,7 @@ export class NamesBlock {
     readonly from: Buffer,
     public to: Buffer | undefined,
     readonly pin: string,
-    capacityBytes = FREE_BYTES,
+    capacityBytes = SPARE_BYTES,
   ) {
     this.bytes = Buffer.allocUnsafeSlow(capacityBytes);
   }
@@ -77,129 +77,141 @@ export class NamesBlock {
   }
 
   /** Adds a key after all others. */
-  append(rank: Buffer, kind: KeyRecord['kind'], expireAtMs: number | undefined): void {
-    this.insert(this.usedBytes, rank, kind, expireAtMs);
+  append(sortKey: Buffer, kind: KeyRecord['kind'], expireAtMs: number | undefined): void {
+    this.insert(this.usedBytes, sortKey, kind, expireAtMs);
   }
 
   /** Updates a key; without a record it is removed. */
-  put(rank: Buffer, record: KeptRecord | undefined): void {
-    const at = this.firstFrom(rank);
-    if (at < this.usedBytes && this.compareAt(at, rank) === 0) this.cut(at, this.behind(at));
-    if (record !== undefined) this.insert(at, rank, kindOf(record), expiryOf(record));
+  put(sortKey: Buffer, record: CompactRecord | undefined): void {
+    const at = this.lowerBound(sortKey);
+    if (at < this.usedBytes && this.compareAt(at, sortKey) === 0)
+      this.removeBytes(at, this.nextRowOffset(at));
+    if (record !== undefined) this.insert(at, sortKey, recordKind(record), expiryOf(record));
   }
 
   /**
    * Adds keys from `from` on and before `to` until the page has as many as it may, and those that share the last one's position. Returns the
    * position of the next one, or undefined where the block has no more of them.
    */
-  read(from: Buffer, to: Buffer | undefined, page: GrowingPage): ScanPosition | undefined {
+  read(from: Buffer, to: Buffer | undefined, page: ScanPageBuilder): ScanPosition | undefined {
     let previous: number | undefined;
-    for (let at = this.firstFrom(from); at < this.usedBytes; at = this.behind(at)) {
+    for (let at = this.lowerBound(from); at < this.usedBytes; at = this.nextRowOffset(at)) {
       if (to !== undefined && this.compareAt(at, to) >= 0) return undefined;
       // Keys that share a position are in one block.
-      if (page.left <= 0 && (previous === undefined || this.positionAt(previous) !== this.positionAt(at)))
+      if (
+        page.remaining <= 0 &&
+        (previous === undefined || this.positionAt(previous) !== this.positionAt(at))
+      )
         return this.positionAt(at);
-      page.left--;
-      if (page.wants?.(this.bytes, this.nameAt(at), this.behind(at)) !== false)
-        page.rows.push(this.foundAt(at));
+      page.remaining--;
+      if (page.filter?.(this.bytes, this.nameOffset(at), this.nextRowOffset(at)) !== false)
+        page.rows.push(this.entryAt(at));
       previous = at;
     }
     return undefined;
   }
 
   /** Moves about half of its keys to a new block that follows it; undefined when all share one position. */
-  split(): NamesBlock | undefined {
+  split(): ScanIndexBlock | undefined {
     let previous = 0;
-    for (let at = this.behind(0); at < this.usedBytes; at = this.behind(at)) {
-      const isBehindHalf = 2 * at >= this.usedBytes;
-      if (isBehindHalf && this.positionAt(previous) !== this.positionAt(at)) return this.splitAt(at);
+    for (let at = this.nextRowOffset(0); at < this.usedBytes; at = this.nextRowOffset(at)) {
+      const isPastHalf = 2 * at >= this.usedBytes;
+      if (isPastHalf && this.positionAt(previous) !== this.positionAt(at)) return this.splitAt(at);
       previous = at;
     }
     return undefined;
   }
 
-  private splitAt(at: number): NamesBlock {
-    const from = rankOfPosition(this.positionAt(at));
-    const other = new NamesBlock(this.isByRange, from, this.to, this.pin, this.usedBytes - at + FREE_BYTES);
-    this.bytes.copy(other.bytes, 0, at, this.usedBytes);
-    other.usedBytes = this.usedBytes - at;
+  private splitAt(at: number): ScanIndexBlock {
+    const from = sortKeyOfPosition(this.positionAt(at));
+    const rightBlock = new ScanIndexBlock(
+      this.isByRange,
+      from,
+      this.to,
+      this.pin,
+      this.usedBytes - at + SPARE_BYTES,
+    );
+    this.bytes.copy(rightBlock.bytes, 0, at, this.usedBytes);
+    rightBlock.usedBytes = this.usedBytes - at;
     this.usedBytes = at;
     this.to = from;
-    return other;
+    return rightBlock;
   }
 
   /** Offset of the first row that is not before the rank. */
-  private firstFrom(rank: Buffer): number {
+  private lowerBound(sortKey: Buffer): number {
     let at = 0;
-    while (at < this.usedBytes && this.compareAt(at, rank) < 0) at = this.behind(at);
+    while (at < this.usedBytes && this.compareAt(at, sortKey) < 0) at = this.nextRowOffset(at);
     return at;
   }
 
-  private compareAt(at: number, rank: Buffer): number {
-    return compareRanks(this.bytes, this.rankAt(at), this.rankLengthAt(at), rank);
+  private compareAt(at: number, sortKey: Buffer): number {
+    return compareSortKeys(this.bytes, this.sortKeyOffset(at), this.sortKeyLengthAt(at), sortKey);
   }
 
-  private rankLengthAt(at: number): number {
+  private sortKeyLengthAt(at: number): number {
     const length = this.bytes[at + 1]!;
-    return length === LONG ? this.bytes.readUInt32BE(at + 2) : length;
+    return length === LONG_LENGTH_MARKER ? this.bytes.readUInt32BE(at + 2) : length;
   }
 
-  private rankAt(at: number): number {
-    return at + 2 + (this.bytes[at + 1] === LONG ? 4 : 0) + (this.bytes[at]! >= EXPIRES ? 8 : 0);
+  private sortKeyOffset(at: number): number {
+    return (
+      at + 2 + (this.bytes[at + 1] === LONG_LENGTH_MARKER ? 4 : 0) + (this.bytes[at]! >= EXPIRY_FLAG ? 8 : 0)
+    );
   }
 
-  private nameAt(at: number): number {
-    return this.rankAt(at) + (this.isByRange ? 0 : PLACE_BYTES);
+  private nameOffset(at: number): number {
+    return this.sortKeyOffset(at) + (this.isByRange ? 0 : HASH_PREFIX_BYTES);
   }
 
   /** Offset of the next row. */
-  private behind(at: number): number {
-    return this.rankAt(at) + this.rankLengthAt(at);
+  private nextRowOffset(at: number): number {
+    return this.sortKeyOffset(at) + this.sortKeyLengthAt(at);
   }
 
   private positionAt(at: number): ScanPosition {
-    const start = this.rankAt(at);
+    const start = this.sortKeyOffset(at);
     const { bytes } = this;
-    if (this.isByRange) return packed(bytes.subarray(start, start + this.rankLengthAt(at)));
+    if (this.isByRange) return toLatin1(bytes.subarray(start, start + this.sortKeyLengthAt(at)));
     const hash14 = bytes[start]! * 256 + bytes[start + 1]!;
     return hash14 * 4294967296 + bytes.readUInt32BE(start + 2);
   }
 
   /** The key in the row at this offset. The name is copied, as the block's bytes change. */
-  private foundAt(at: number): Found {
+  private entryAt(at: number): ScanEntry {
     const { bytes } = this;
-    const key = Buffer.from(bytes.subarray(this.nameAt(at), this.behind(at)));
-    const expireAtMs = bytes[at]! >= EXPIRES ? bytes.readDoubleBE(this.rankAt(at) - 8) : undefined;
-    return { position: this.positionAt(at), key, kind: KINDS[bytes[at]! % EXPIRES]!, expireAtMs };
+    const key = Buffer.from(bytes.subarray(this.nameOffset(at), this.nextRowOffset(at)));
+    const expireAtMs = bytes[at]! >= EXPIRY_FLAG ? bytes.readDoubleBE(this.sortKeyOffset(at) - 8) : undefined;
+    return { position: this.positionAt(at), key, kind: KINDS[bytes[at]! % EXPIRY_FLAG]!, expireAtMs };
   }
 
-  private insert(at: number, rank: Buffer, kind: KeyRecord['kind'], expireAtMs: number | undefined): void {
-    const isLong = rank.length >= LONG;
-    const doesExpire = expireAtMs !== undefined;
-    this.open(at, 2 + (isLong ? 4 : 0) + (doesExpire ? 8 : 0) + rank.length);
+  private insert(at: number, sortKey: Buffer, kind: KeyRecord['kind'], expireAtMs: number | undefined): void {
+    const isLong = sortKey.length >= LONG_LENGTH_MARKER;
+    const hasExpiry = expireAtMs !== undefined;
+    this.openGap(at, 2 + (isLong ? 4 : 0) + (hasExpiry ? 8 : 0) + sortKey.length);
     const { bytes } = this;
     let to = at;
-    bytes[to++] = KINDS.indexOf(kind) + (doesExpire ? EXPIRES : 0);
-    bytes[to++] = isLong ? LONG : rank.length;
-    if (isLong) to = bytes.writeUInt32BE(rank.length, to);
-    if (doesExpire) to = bytes.writeDoubleBE(expireAtMs, to);
-    bytes.set(rank, to);
+    bytes[to++] = KINDS.indexOf(kind) + (hasExpiry ? EXPIRY_FLAG : 0);
+    bytes[to++] = isLong ? LONG_LENGTH_MARKER : sortKey.length;
+    if (isLong) to = bytes.writeUInt32BE(sortKey.length, to);
+    if (hasExpiry) to = bytes.writeDoubleBE(expireAtMs, to);
+    bytes.set(sortKey, to);
   }
 
   /** Makes room for this many bytes at an offset. */
-  private open(at: number, length: number): void {
+  private openGap(at: number, length: number): void {
     const { bytes, usedBytes } = this;
     this.usedBytes += length;
     if (this.usedBytes <= bytes.length) {
       bytes.copyWithin(at + length, at, usedBytes);
       return;
     }
-    this.bytes = Buffer.allocUnsafeSlow(this.usedBytes + FREE_BYTES);
+    this.bytes = Buffer.allocUnsafeSlow(this.usedBytes + SPARE_BYTES);
     bytes.copy(this.bytes, 0, 0, at);
     bytes.copy(this.bytes, at + length, at, usedBytes);
   }
 
-  private cut(at: number, end: number): void {
+  private removeBytes(at: number, end: number): void {
     if (end > this.usedBytes)
       invariant(false, 'a name ends behind its block', { at, end, usedBytes: this.usedBytes });
     this.bytes.copyWithin(at, end, this.usedBytes);
@@ -208,43 +220,43 @@ export class NamesBlock {
 }
 
 /** Compares two ranks. Most differ within a few bytes, and then `Buffer.compare` is slower. */
-function compareRanks(bytes: Buffer, start: number, length: number, rank: Buffer): number {
-  const both = Math.min(length, rank.length);
-  for (let i = 0; i < both; i++) {
-    const apart = bytes[start + i]! - rank[i]!;
-    if (apart !== 0) return apart;
+function compareSortKeys(bytes: Buffer, start: number, length: number, sortKey: Buffer): number {
+  const commonLength = Math.min(length, sortKey.length);
+  for (let i = 0; i < commonLength; i++) {
+    const difference = bytes[start + i]! - sortKey[i]!;
+    if (difference !== 0) return difference;
   }
-  return length - rank.length;
+  return length - sortKey.length;
 }
 
-export function isRankBefore(one: Buffer, other: Buffer): boolean {
-  return compareRanks(one, 0, one.length, other) < 0;
+export function isSortKeyBefore(a: Buffer, b: Buffer): boolean {
+  return compareSortKeys(a, 0, a.length, b) < 0;
 }
 
-export function rankOf(cached: CachedRecord, isByRange: boolean): Buffer {
-  if (isByRange) return unpacked(cached.name);
-  const { hash14, hash32 } = placeOfRecord(cached);
-  const rank = Buffer.allocUnsafe(PLACE_BYTES + cached.name.length);
-  rank.writeUInt16BE(hash14);
-  rank.writeUInt32BE(hash32, 2);
-  rank.write(cached.name, PLACE_BYTES, 'latin1');
-  return rank;
+export function sortKeyOfRecord(cached: CachedRecord, isByRange: boolean): Buffer {
+  if (isByRange) return fromLatin1(cached.name);
+  const { hash14, hash32 } = hashesOfRecord(cached);
+  const sortKey = Buffer.allocUnsafe(HASH_PREFIX_BYTES + cached.name.length);
+  sortKey.writeUInt16BE(hash14);
+  sortKey.writeUInt32BE(hash32, 2);
+  sortKey.write(cached.name, HASH_PREFIX_BYTES, 'latin1');
+  return sortKey;
 }
 
 /** The rank of a key that the engine holds. */
-export function rankOfFound({ position, key }: Found): Buffer {
-  return typeof position === 'string' ? key : Buffer.concat([rankOfPosition(position), key]);
+export function sortKeyOfEntry({ position, key }: ScanEntry): Buffer {
+  return typeof position === 'string' ? key : Buffer.concat([sortKeyOfPosition(position), key]);
 }
 
-export function rankOfPosition(position: ScanPosition): Buffer {
-  if (typeof position === 'string') return unpacked(position);
-  const rank = Buffer.allocUnsafe(PLACE_BYTES);
-  rank.writeUInt16BE(Math.floor(position / 4294967296));
-  rank.writeUInt32BE(position % 4294967296, 2);
-  return rank;
+export function sortKeyOfPosition(position: ScanPosition): Buffer {
+  if (typeof position === 'string') return fromLatin1(position);
+  const sortKey = Buffer.allocUnsafe(HASH_PREFIX_BYTES);
+  sortKey.writeUInt16BE(Math.floor(position / 4294967296));
+  sortKey.writeUInt32BE(position % 4294967296, 2);
+  return sortKey;
 }
 
-/** The position of a rank that `rankOfPosition` has made. */
-export function positionOfRank(rank: Buffer, isByRange: boolean): ScanPosition {
-  return isByRange ? packed(rank) : rank.readUInt16BE() * 4294967296 + rank.readUInt32BE(2);
+/** The position of a rank that `sortKeyOfPosition` has made. */
+export function positionOfSortKey(sortKey: Buffer, isByRange: boolean): ScanPosition {
+  return isByRange ? toLatin1(sortKey) : sortKey.readUInt16BE() * 4294967296 + sortKey.readUInt32BE(2);
 }

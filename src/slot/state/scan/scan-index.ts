@@ -9,38 +9,38 @@
  */
 import { pushAll } from '../../../util/lists.js';
 import { ALL_NAMES } from '../../model/position.js';
-import type { ScanPosition, Walk } from '../../model/txn.js';
-import { type CachedRecord, expiryOf, type KeptRecord, kindOf } from '../pool/cached-record.js';
-import type { Pinned } from '../pool/page-pool.js';
+import type { ScanPosition, ScanRange } from '../../model/txn.js';
+import { type CachedRecord, type CompactRecord, expiryOf, recordKind } from '../pool/cached-record.js';
+import type { PinSet } from '../pool/page-pool.js';
 import {
-  type Found,
-  isRankBefore,
-  NamesBlock,
-  positionOfRank,
-  rankOf,
-  rankOfFound,
-  rankOfPosition,
+  isSortKeyBefore,
+  positionOfSortKey,
+  type ScanEntry,
+  ScanIndexBlock,
+  sortKeyOfEntry,
+  sortKeyOfPosition,
+  sortKeyOfRecord,
 } from './scan-index-block.js';
 
-export interface FoundPage {
+export interface ScanIndexPage {
   /** Keys in the order of the walk. */
-  readonly rows: readonly Found[];
+  readonly rows: readonly ScanEntry[];
   /** The position to go on from; undefined at the walk's end. */
   readonly next: ScanPosition | undefined;
 }
 
 /** The part of a walk that must be loaded first. */
-export interface MissingNames {
-  readonly missing: Walk;
+export interface MissingRange {
+  readonly missing: ScanRange;
 }
 
 /** All keys that the engine has between two positions, of which the first is included. */
-export interface LoadedNames {
+export interface LoadedRange {
   readonly from: ScanPosition;
   /** Undefined: the slot's end. */
   readonly to: ScanPosition | undefined;
   /** The keys, in their order. */
-  readonly rows: readonly Found[];
+  readonly rows: readonly ScanEntry[];
 }
 
 /** A larger block is split. */
@@ -48,136 +48,141 @@ const BLOCK_BYTES_MAX = 8192;
 /** Blocks are kept up to date for at least this many changes after a scan. */
 const CHANGES_MIN = 1000;
 /** Estimated bytes of a name in a block: blocks are kept up to date for about as many changes as they hold names. */
-const BYTES_A_CHANGE = 32;
+const BYTES_PER_KEY = 32;
 
 /** The name that pins a walk's missing part. Its first character occurs in no key's name and no page's pin. */
-export function namesPin({ from, to, isBackwards }: Walk): string {
+export function scanPinName({ from, to, isBackwards }: ScanRange): string {
   return `\u{101}${isBackwards ? `<${to}` : from}`;
 }
 
-export class KeyNames {
+export class ScanIndex {
   /** Sorted. Between two blocks there may be keys that are not in memory. */
-  private blocks: NamesBlock[] = [];
+  private blocks: ScanIndexBlock[] = [];
   /** Changes since the last scan. */
   private changes = 0;
   /** Index of the block where the last search for blocks to evict ended. */
-  private hand = 0;
+  private clockHand = 0;
   bytes = 0;
 
   constructor(private readonly isByRange: boolean) {}
 
-  read(walk: Walk): FoundPage | MissingNames {
+  read(scanRange: ScanRange): ScanIndexPage | MissingRange {
     this.changes = 0;
-    return walk.isBackwards ? this.readBackwards(walk) : this.readOn(walk);
+    return scanRange.isBackwards ? this.readBackwards(scanRange) : this.readForward(scanRange);
   }
 
-  private readOn({ from, to, count, wants }: Walk): FoundPage | MissingNames {
-    const rows: Found[] = [];
-    const page = { rows, left: count, wants };
-    const end = endOf(to);
-    let rank = rankOfPosition(from);
-    for (let at = this.placeOf(rank); ; at++) {
+  private readForward({ from, to, count, filter }: ScanRange): ScanIndexPage | MissingRange {
+    const rows: ScanEntry[] = [];
+    const page = { rows, remaining: count, filter };
+    const end = endSortKey(to);
+    let sortKey = sortKeyOfPosition(from);
+    for (let at = this.blockIndexAt(sortKey); ; at++) {
       const block = this.blocks[at];
-      if (block === undefined || isRankBefore(rank, block.from)) {
+      if (block === undefined || isSortKeyBefore(sortKey, block.from)) {
         const next = block === undefined ? undefined : this.positionOf(block.from);
-        return { missing: { from: this.positionOf(rank), to: next, count } };
+        return { missing: { from: this.positionOf(sortKey), to: next, count } };
       }
-      block.isUsed = true;
-      const next = block.read(rank, end, page);
+      block.wasRecentlyUsed = true;
+      const next = block.read(sortKey, end, page);
       if (next !== undefined) return { rows, next };
-      if (block.to === undefined || (end !== undefined && !isRankBefore(block.to, end)))
+      if (block.to === undefined || (end !== undefined && !isSortKeyBefore(block.to, end)))
         return { rows, next: undefined };
-      rank = block.to;
+      sortKey = block.to;
     }
   }
 
   /** Reads backwards, in a table by range, where no two keys share a position. */
-  private readBackwards({ from, to, count }: Walk): FoundPage | MissingNames {
-    const rows: Found[] = [];
-    const start = rankOfPosition(from);
-    let end = endOf(to);
-    for (let at = this.placeBefore(end); ; at--) {
+  private readBackwards({ from, to, count }: ScanRange): ScanIndexPage | MissingRange {
+    const rows: ScanEntry[] = [];
+    const start = sortKeyOfPosition(from);
+    let end = endSortKey(to);
+    for (let at = this.blockIndexBefore(end); ; at--) {
       const block = this.blocks[at];
       if (
         block === undefined ||
-        (block.to !== undefined && (end === undefined || isRankBefore(block.to, end)))
+        (block.to !== undefined && (end === undefined || isSortKeyBefore(block.to, end)))
       ) {
         const first = block?.to === undefined ? from : this.positionOf(block.to);
         return { missing: { from: first, to: end && this.positionOf(end), count, isBackwards: true } };
       }
-      block.isUsed = true;
-      const page = { rows: [], left: Number.POSITIVE_INFINITY, wants: undefined };
+      block.wasRecentlyUsed = true;
+      const page = { rows: [], remaining: Number.POSITIVE_INFINITY, filter: undefined };
       block.read(start, end, page);
       for (const row of page.rows.reverse()) {
         if (rows.length === count) return { rows, next: rows.at(-1)!.position };
         rows.push(row);
       }
-      if (!isRankBefore(start, block.from)) return { rows, next: undefined };
+      if (!isSortKeyBefore(start, block.from)) return { rows, next: undefined };
       end = block.from;
     }
   }
 
   /** Adds loaded names. `unwritten`: records that are newer in memory than in the engine, in any order. */
-  add(loaded: LoadedNames, pin: string, unwritten: Iterable<CachedRecord>): void {
+  add(loaded: LoadedRange, pin: string, unwritten: Iterable<CachedRecord>): void {
     // Another run may have loaded some of it meanwhile.
-    let from = rankOfPosition(loaded.from);
-    let to = endOf(loaded.to);
-    let at = this.placeOf(from);
+    let from = sortKeyOfPosition(loaded.from);
+    let to = endSortKey(loaded.to);
+    let at = this.blockIndexAt(from);
     for (
       let block = this.blocks[at];
-      block !== undefined && !isRankBefore(from, block.from);
+      block !== undefined && !isSortKeyBefore(from, block.from);
       block = this.blocks[++at]
     ) {
       if (block.to === undefined) return;
       from = block.to;
     }
     const next = this.blocks[at]?.from;
-    if (next !== undefined && (to === undefined || isRankBefore(next, to))) to = next;
-    if (to !== undefined && !isRankBefore(from, to)) return;
-    const blocks = this.blocksOf(loaded.rows, from, to, pin);
+    if (next !== undefined && (to === undefined || isSortKeyBefore(next, to))) to = next;
+    if (to !== undefined && !isSortKeyBefore(from, to)) return;
+    const blocks = this.buildBlocks(loaded.rows, from, to, pin);
     pushAll(this.blocks, [...blocks, ...this.blocks.splice(at)]);
     for (const { costBytes } of blocks) this.bytes += costBytes;
     for (const cached of unwritten) this.put(cached);
   }
 
-  private blocksOf(rows: readonly Found[], from: Buffer, to: Buffer | undefined, pin: string): NamesBlock[] {
-    let block = new NamesBlock(this.isByRange, from, to, pin);
+  private buildBlocks(
+    rows: readonly ScanEntry[],
+    from: Buffer,
+    to: Buffer | undefined,
+    pin: string,
+  ): ScanIndexBlock[] {
+    let block = new ScanIndexBlock(this.isByRange, from, to, pin);
     const blocks = [block];
     let previous: ScanPosition | undefined;
     for (const row of rows) {
-      const rank = rankOfFound(row);
-      if (isRankBefore(rank, from) || (to !== undefined && !isRankBefore(rank, to))) continue;
+      const sortKey = sortKeyOfEntry(row);
+      if (isSortKeyBefore(sortKey, from) || (to !== undefined && !isSortKeyBefore(sortKey, to))) continue;
       if (block.length >= BLOCK_BYTES_MAX / 2 && row.position !== previous) {
-        block.to = rankOfPosition(row.position);
-        block = new NamesBlock(this.isByRange, block.to, to, pin);
+        block.to = sortKeyOfPosition(row.position);
+        block = new ScanIndexBlock(this.isByRange, block.to, to, pin);
         blocks.push(block);
       }
-      block.append(rank, row.kind, row.expireAtMs);
+      block.append(sortKey, row.kind, row.expireAtMs);
       previous = row.position;
     }
     return blocks;
   }
 
   /** Follows a change. `before` is the key's cached record until now. */
-  changed(cached: CachedRecord, before: CachedRecord | undefined): void {
-    if (this.blocks.length === 0 || isAlike(before?.record, cached.record)) return;
-    if (++this.changes > Math.max(CHANGES_MIN, this.bytes / BYTES_A_CHANGE)) this.forget();
+  onKeyChanged(cached: CachedRecord, previous: CachedRecord | undefined): void {
+    if (this.blocks.length === 0 || hasSameScanEntry(previous?.record, cached.record)) return;
+    if (++this.changes > Math.max(CHANGES_MIN, this.bytes / BYTES_PER_KEY)) this.clear();
     else this.put(cached);
   }
 
-  forget(): void {
+  clear(): void {
     this.blocks = [];
     this.bytes = 0;
   }
 
   /** Drops blocks until at most `bytes` are held. Blocks that were read since the last search stay this time. */
-  evict(bytes: number, pinned: Pinned): void {
-    const dropped = new Set<NamesBlock>();
-    for (let looks = 2 * this.blocks.length; looks > 0 && this.bytes > bytes; looks--) {
-      const block = this.blocks[this.hand++ % this.blocks.length]!;
-      const mayStay = block.isUsed || pinned.has(block.pin);
-      block.isUsed = false;
-      if (mayStay || dropped.has(block)) continue;
+  evict(bytes: number, pinned: PinSet): void {
+    const dropped = new Set<ScanIndexBlock>();
+    for (let stepsLeft = 2 * this.blocks.length; stepsLeft > 0 && this.bytes > bytes; stepsLeft--) {
+      const block = this.blocks[this.clockHand++ % this.blocks.length]!;
+      const shouldKeep = block.wasRecentlyUsed || pinned.has(block.pin);
+      block.wasRecentlyUsed = false;
+      if (shouldKeep || dropped.has(block)) continue;
       dropped.add(block);
       this.bytes -= block.costBytes;
     }
@@ -185,51 +190,51 @@ export class KeyNames {
   }
 
   private put(cached: CachedRecord): void {
-    const rank = rankOf(cached, this.isByRange);
-    const at = this.placeOf(rank);
+    const sortKey = sortKeyOfRecord(cached, this.isByRange);
+    const at = this.blockIndexAt(sortKey);
     const block = this.blocks[at];
-    if (block === undefined || isRankBefore(rank, block.from)) return;
+    if (block === undefined || isSortKeyBefore(sortKey, block.from)) return;
     this.bytes -= block.costBytes;
-    block.put(rank, cached.record);
+    block.put(sortKey, cached.record);
     this.bytes += block.costBytes;
-    const other = block.length > BLOCK_BYTES_MAX ? block.split() : undefined;
-    if (other === undefined) return;
-    this.blocks.splice(at + 1, 0, other);
-    this.bytes += other.costBytes;
+    const rightBlock = block.length > BLOCK_BYTES_MAX ? block.split() : undefined;
+    if (rightBlock === undefined) return;
+    this.blocks.splice(at + 1, 0, rightBlock);
+    this.bytes += rightBlock.costBytes;
   }
 
   /** Index of the block that holds the rank, or else of the next one. */
-  private placeOf(rank: Buffer): number {
+  private blockIndexAt(sortKey: Buffer): number {
     let [low, high] = [0, this.blocks.length];
     while (low < high) {
       const middle = (low + high) >>> 1;
       const { to } = this.blocks[middle]!;
-      if (to === undefined || isRankBefore(rank, to)) high = middle;
+      if (to === undefined || isSortKeyBefore(sortKey, to)) high = middle;
       else low = middle + 1;
     }
     return low;
   }
 
   /** Index of the last block that begins before the rank. */
-  private placeBefore(rank: Buffer | undefined): number {
-    if (rank === undefined) return this.blocks.length - 1;
-    const at = this.placeOf(rank);
+  private blockIndexBefore(sortKey: Buffer | undefined): number {
+    if (sortKey === undefined) return this.blocks.length - 1;
+    const at = this.blockIndexAt(sortKey);
     const block = this.blocks[at];
-    return block !== undefined && isRankBefore(block.from, rank) ? at : at - 1;
+    return block !== undefined && isSortKeyBefore(block.from, sortKey) ? at : at - 1;
   }
 
-  private positionOf(rank: Buffer): ScanPosition {
-    return positionOfRank(rank, this.isByRange);
+  private positionOf(sortKey: Buffer): ScanPosition {
+    return positionOfSortKey(sortKey, this.isByRange);
   }
 }
 
-function endOf(to: ScanPosition | undefined): Buffer | undefined {
-  return to === undefined || to === ALL_NAMES.to ? undefined : rankOfPosition(to);
+function endSortKey(to: ScanPosition | undefined): Buffer | undefined {
+  return to === undefined || to === ALL_NAMES.to ? undefined : sortKeyOfPosition(to);
 }
 
 /** Whether a scan returns the same for both records. */
-function isAlike(one: KeptRecord | undefined, other: KeptRecord | undefined): boolean {
-  if (typeof one === 'string' && typeof other === 'string') return true;
-  if (one === undefined || other === undefined) return one === other;
-  return kindOf(one) === kindOf(other) && expiryOf(one) === expiryOf(other);
+function hasSameScanEntry(a: CompactRecord | undefined, b: CompactRecord | undefined): boolean {
+  if (typeof a === 'string' && typeof b === 'string') return true;
+  if (a === undefined || b === undefined) return a === b;
+  return recordKind(a) === recordKind(b) && expiryOf(a) === expiryOf(b);
 }

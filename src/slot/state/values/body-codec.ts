@@ -19,9 +19,9 @@ import { decodePosition, encodePosition } from '../../model/position.js';
 import {
   type Body,
   type BodyKind,
-  type FieldTimes,
+  createGeneration,
+  type FieldExpirySummary,
   type Generation,
-  generationOfNumbers,
   type InlinePairs,
   inlinePairs,
   type LongString,
@@ -39,8 +39,8 @@ const LONG_BYTES = 5;
 export function encodeBody(out: ByteWriter, kind: BodyKind, body: Body): void {
   if (body.form === 'paged') return encodePaged(out, body);
   if (body.form === 'expiring') {
-    encodeTimes(out.u8(INLINE_EXPIRING), body.times);
-    for (const pairs of [body.members, body.expiries, body.deaths]) encodePairs(out, pairs, true);
+    encodeFieldExpiry(out.u8(INLINE_EXPIRING), body.fieldExpiry);
+    for (const pairs of [body.members, body.expiries, body.byExpiry]) encodePairs(out, pairs, true);
     return;
   }
   out.u8(INLINE);
@@ -66,7 +66,7 @@ export function encodeBytes(out: ByteWriter, bytes: string | LongString): void {
 }
 
 /** Decodes what follows a record's head: a body of rows, or a byte array. */
-export function decodeBeside(
+export function decodeAfterHead(
   input: ByteReader,
   kind: RowsKind,
 ): { body: Body } | { bytes: string | LongString } {
@@ -82,15 +82,15 @@ export function decodeBody(input: ByteReader, kind: BodyKind): Body {
 
 function decodeForm(form: number, input: ByteReader, kind: BodyKind): Body {
   if (form === PAGED) return decodePaged(input, undefined);
-  if (form === PAGED_EXPIRING) return decodePaged(input, decodeTimes(input));
+  if (form === PAGED_EXPIRING) return decodePaged(input, decodeFieldExpiry(input));
   if (form === INLINE_EXPIRING) {
-    const times = decodeTimes(input);
-    const [members, expiries, deaths] = [
+    const fieldExpiry = decodeFieldExpiry(input);
+    const [members, expiries, byExpiry] = [
       decodePairs(input, true),
       decodePairs(input, true),
       decodePairs(input, true),
     ];
-    return { form: 'expiring', members, expiries, deaths, times };
+    return { form: 'expiring', members, expiries, byExpiry, fieldExpiry };
   }
   if (form !== INLINE) throw new FormatError(`body form ${form}`);
   if (kind === 'list') {
@@ -111,17 +111,17 @@ function decodePairs(input: ByteReader, hasValues: boolean): InlinePairs {
   return inlinePairs(keys, values);
 }
 
-function encodeTimes(out: ByteWriter, { firstMs, lastMs }: FieldTimes): void {
+function encodeFieldExpiry(out: ByteWriter, { firstMs, lastMs }: FieldExpirySummary): void {
   out.varint(firstMs).varint(lastMs ?? 0);
 }
 
-function decodeTimes(input: ByteReader): FieldTimes {
+function decodeFieldExpiry(input: ByteReader): FieldExpirySummary {
   return { firstMs: input.varint(), lastMs: input.varint() || undefined };
 }
 
-function encodePaged(out: ByteWriter, { generation, roots, times }: PagedBody): void {
-  if (times === undefined) out.u8(PAGED);
-  else encodeTimes(out.u8(PAGED_EXPIRING), times);
+function encodePaged(out: ByteWriter, { generation, roots, fieldExpiry }: PagedBody): void {
+  if (fieldExpiry === undefined) out.u8(PAGED);
+  else encodeFieldExpiry(out.u8(PAGED_EXPIRING), fieldExpiry);
   encodeGeneration(out, generation);
   out.varint(roots.length);
   for (const { page, height, count, nextPage } of roots) {
@@ -129,12 +129,12 @@ function encodePaged(out: ByteWriter, { generation, roots, times }: PagedBody): 
   }
 }
 
-function decodePaged(input: ByteReader, times: FieldTimes | undefined): PagedBody {
+function decodePaged(input: ByteReader, fieldExpiry: FieldExpirySummary | undefined): PagedBody {
   const generation = decodeGeneration(input);
   const roots = decodeList(input, () => {
     return { page: input.varint(), height: input.varint(), count: input.varint(), nextPage: input.varint() };
   });
-  return { form: 'paged', generation, roots, times };
+  return { form: 'paged', generation, roots, fieldExpiry };
 }
 
 export function encodeLongString(out: ByteWriter, { generation, bytes, chunkBytes }: LongString): void {
@@ -151,11 +151,11 @@ export function decodeLongString(input: ByteReader): LongString {
   return { form: 'chunks', generation, bytes, chunkBytes };
 }
 
-function encodeGeneration(out: ByteWriter, { index, ordinal, home }: Generation): void {
+function encodeGeneration(out: ByteWriter, { index, ordinal, home: originPosition }: Generation): void {
   out.varint(index).varint(ordinal);
-  encodePosition(out, home);
+  encodePosition(out, originPosition);
 }
 
 function decodeGeneration(input: ByteReader): Generation {
-  return generationOfNumbers(input.varint(), input.varint(), decodePosition(input));
+  return createGeneration(input.varint(), input.varint(), decodePosition(input));
 }

@@ -7,7 +7,13 @@
  */
 
 import type { CollectionRecord } from '../../model/txn.js';
-import { type Body, bodyCount, type CollectionKind, emptyBody, timesOf } from '../../model/value-body.js';
+import {
+  type Body,
+  bodyCount,
+  type CollectionKind,
+  emptyBody,
+  fieldExpiryOf,
+} from '../../model/value-body.js';
 import type {
   Change,
   Direction,
@@ -23,64 +29,69 @@ import type {
   Pair,
   Sorted,
 } from '../../model/value-handles.js';
-import { lastOfEach, oneOfEach } from '../../tree/key-sort.js';
+import { sortKeepingLast, sortMergingDuplicates } from '../../tree/key-sort.js';
 import { ExpiringHash } from '../expiry/expiring-hash.js';
-import { isDue } from '../keyspace.js';
-import type { EditHost, ReadHost } from './handle-deps.js';
-import { type ChangedField, EditableHashOrder, HashOrder, removals } from './hash-ordered-fields.js';
-import { isUnordered } from './inline-scores.js';
+import { hasExpired } from '../keyspace.js';
+import type { EditHandleDeps, ReadHandleDeps } from './handle-deps.js';
+import {
+  type ChangedField,
+  EditableHashOrderedFields,
+  HashOrderedFields,
+  toDeletions,
+} from './hash-ordered-fields.js';
+import { isScoreIndexUnbuilt } from './inline-scores.js';
 import { type EditedBody, type OpenBody, openToEdit, openToRead, openWithExpiries } from './open-body.js';
 
 const EMPTY = Buffer.alloc(0);
 
-export function readFields(host: ReadHost, key: Buffer): Fields {
-  const open = openAt(host, key, ['hash', 'set']);
-  if (open.expiring === undefined) return new HashOrder(open.members);
-  const hash = new ExpiringHash(open.expiring, host.nowMs);
-  const { lastDeathMs } = hash;
-  if (lastDeathMs !== undefined) host.metDeadFields(lastDeathMs);
+export function readFields(deps: ReadHandleDeps, key: Buffer): Fields {
+  const open = openAt(deps, key, ['hash', 'set']);
+  if (open.expiring === undefined) return new HashOrderedFields(open.members);
+  const hash = new ExpiringHash(open.expiring, deps.nowMs);
+  const { lastExpiredAtMs } = hash;
+  if (lastExpiredAtMs !== undefined) deps.onExpiredFields(lastExpiredAtMs);
   return hash;
 }
 
-export function readSorted(host: ReadHost, key: Buffer): Sorted {
-  const { members, scores } = openAt(host, key, ['zset']);
-  return { members: new HashOrder(members), scores };
+export function readSorted(deps: ReadHandleDeps, key: Buffer): Sorted {
+  const { members, scores } = openAt(deps, key, ['zset']);
+  return { members: new HashOrderedFields(members), scores };
 }
 
-export function readItems(host: ReadHost, key: Buffer): Items {
-  return openAt(host, key, ['list']).items;
+export function readItems(deps: ReadHandleDeps, key: Buffer): Items {
+  return openAt(deps, key, ['list']).items;
 }
 
-export function editFields(host: EditHost, key: Buffer, kind: 'hash' | 'set'): EditableFields {
-  return new FieldsHandle(host, key, kind);
+export function editFields(deps: EditHandleDeps, key: Buffer, kind: 'hash' | 'set'): EditableFields {
+  return new FieldsHandle(deps, key, kind);
 }
 
 /** Removes up to `most` expired fields of a hash, the earliest first, and the key with the last one. Returns how many. */
-export function removeDeadFields(host: EditHost, key: Buffer, most: number): number {
-  return change(host, key, 'hash', ({ expiring }) =>
-    expiring === undefined ? 0 : new ExpiringHash(expiring, host.nowMs).removeDead(most),
+export function removeExpiredFields(deps: EditHandleDeps, key: Buffer, limit: number): number {
+  return change(deps, key, 'hash', ({ expiring }) =>
+    expiring === undefined ? 0 : new ExpiringHash(expiring, deps.nowMs).removeExpired(limit),
   );
 }
 
-export function editSorted(host: EditHost, key: Buffer): EditableSorted {
-  return new SortedHandle(host, key);
+export function editSorted(deps: EditHandleDeps, key: Buffer): EditableSorted {
+  return new SortedHandle(deps, key);
 }
 
-export function editItems(host: EditHost, key: Buffer): EditableItems {
-  return new ItemsHandle(host, key);
+export function editItems(deps: EditHandleDeps, key: Buffer): EditableItems {
+  return new ItemsHandle(deps, key);
 }
 
-function openAt(host: ReadHost, key: Buffer, kinds: readonly CollectionKind[]): OpenBody {
-  const record = collectionAt(host, key, kinds);
-  return openToRead(record?.body ?? emptyBody(kinds[0]!), kinds[0] === 'list', host);
+function openAt(deps: ReadHandleDeps, key: Buffer, kinds: readonly CollectionKind[]): OpenBody {
+  const record = collectionAt(deps, key, kinds);
+  return openToRead(record?.body ?? emptyBody(kinds[0]!), kinds[0] === 'list', deps);
 }
 
 function collectionAt(
-  host: ReadHost,
+  deps: ReadHandleDeps,
   key: Buffer,
   kinds: readonly CollectionKind[],
 ): CollectionRecord | undefined {
-  const record = host.get(key);
+  const record = deps.get(key);
   if (record === undefined) return undefined;
   // Handlers check the kind first. If one doesn't, that fails the command and not the process.
   if (record.kind === 'string' || 'head' in record || !kinds.includes(record.kind)) {
@@ -90,26 +101,26 @@ function collectionAt(
 }
 
 function change<Result>(
-  host: EditHost,
+  deps: EditHandleDeps,
   key: Buffer,
   kind: CollectionKind,
   edit: (open: OpenBody) => Result,
-  open = (body: Body): EditedBody => openToEdit(body, kind === 'list', host),
+  open = (body: Body): EditedBody => openToEdit(body, kind === 'list', deps),
 ): Result {
-  const record = collectionAt(host, key, [kind]);
+  const record = collectionAt(deps, key, [kind]);
   const before: Body = record?.body ?? emptyBody(kind);
   const opened = open(before);
   const result = edit(opened);
   const body = opened.body(key);
   if (body === before) return result;
-  if (bodyCount(body) === 0 || isDue(timesOf(body)?.lastMs, host.nowMs)) host.delete(key);
-  else host.put(key, { kind, body, expireAtMs: record?.expireAtMs });
+  if (bodyCount(body) === 0 || hasExpired(fieldExpiryOf(body)?.lastMs, deps.nowMs)) deps.delete(key);
+  else deps.put(key, { kind, body, expireAtMs: record?.expireAtMs });
   return result;
 }
 
 class FieldsHandle implements EditableFields {
   constructor(
-    private readonly host: EditHost,
+    private readonly deps: EditHandleDeps,
     private readonly key: Buffer,
     private readonly kind: 'hash' | 'set',
   ) {}
@@ -126,16 +137,16 @@ class FieldsHandle implements EditableFields {
     return this.read().getAll(names);
   }
 
-  atAll(ranks: readonly number[]): Pair[] {
-    return this.read().atAll(ranks);
+  atRanks(ranks: readonly number[]): Pair[] {
+    return this.read().atRanks(ranks);
   }
 
   all(): Iterable<Pair> {
     return this.read().all();
   }
 
-  kept(): Iterable<Pair> {
-    return this.read().kept();
+  storedPairs(): Iterable<Pair> {
+    return this.read().storedPairs();
   }
 
   scan(position: number, count: number): FieldPage {
@@ -154,8 +165,8 @@ class FieldsHandle implements EditableFields {
     return this.edit((fields) => fields.putAll(pairs));
   }
 
-  putKept(members: readonly Pair[]): number {
-    return this.edit((fields) => fields.putKept(members));
+  putStored(members: readonly Pair[]): number {
+    return this.edit((fields) => fields.putStored(members));
   }
 
   deleteAll(names: readonly Buffer[]): number {
@@ -166,24 +177,26 @@ class FieldsHandle implements EditableFields {
     return this.read().expiries(names);
   }
 
-  get nextDeathMs(): number | undefined {
-    return this.read().nextDeathMs;
+  get nextExpiryMs(): number | undefined {
+    return this.read().nextExpiryMs;
   }
 
   expire(expiries: readonly FieldExpiry[]): void {
-    const { host, key, kind } = this;
-    const edit = ({ expiring }: OpenBody): void => new ExpiringHash(expiring!, host.nowMs).expire(expiries);
-    change(host, key, kind, edit, (body) => openWithExpiries(body, host));
+    const { deps, key, kind } = this;
+    const edit = ({ expiring }: OpenBody): void => new ExpiringHash(expiring!, deps.nowMs).expire(expiries);
+    change(deps, key, kind, edit, (body) => openWithExpiries(body, deps));
   }
 
   private read(): Fields {
-    return readFields(this.host, this.key);
+    return readFields(this.deps, this.key);
   }
 
-  private edit<Result>(edit: (fields: EditableHashOrder) => Result): Result {
-    return change(this.host, this.key, this.kind, ({ members, expiring }) =>
+  private edit<Result>(edit: (fields: EditableHashOrderedFields) => Result): Result {
+    return change(this.deps, this.key, this.kind, ({ members, expiring }) =>
       edit(
-        expiring === undefined ? new EditableHashOrder(members) : new ExpiringHash(expiring, this.host.nowMs),
+        expiring === undefined
+          ? new EditableHashOrderedFields(members)
+          : new ExpiringHash(expiring, this.deps.nowMs),
       ),
     );
   }
@@ -191,24 +204,24 @@ class FieldsHandle implements EditableFields {
 
 class SortedHandle implements EditableSorted {
   constructor(
-    private readonly host: EditHost,
+    private readonly deps: EditHandleDeps,
     private readonly key: Buffer,
   ) {}
 
   get members(): Fields {
-    return readSorted(this.host, this.key).members;
+    return readSorted(this.deps, this.key).members;
   }
 
   get scores(): Ordered {
-    return readSorted(this.host, this.key).scores;
+    return readSorted(this.deps, this.key).scores;
   }
 
   put(member: Buffer, score: Buffer): Buffer | undefined {
     return this.edit((members, scores) => {
       const old = members.put(member, score);
       if (old?.equals(score)) return old;
-      if (old !== undefined) scores.delete(placeInScores(old, member));
-      scores.put(placeInScores(score, member), EMPTY);
+      if (old !== undefined) scores.delete(scoreTreeKey(old, member));
+      scores.put(scoreTreeKey(score, member), EMPTY);
       return old;
     });
   }
@@ -216,7 +229,7 @@ class SortedHandle implements EditableSorted {
   delete(member: Buffer): Buffer | undefined {
     return this.edit((members, scores) => {
       const old = members.delete(member);
-      if (old !== undefined) scores.delete(placeInScores(old, member));
+      if (old !== undefined) scores.delete(scoreTreeKey(old, member));
       return old;
     });
   }
@@ -227,24 +240,30 @@ class SortedHandle implements EditableSorted {
     return this.change(scored).filter(({ before }) => before === undefined).length;
   }
 
-  putKept(scored: readonly Pair[], join: (earlier: Buffer, later: Buffer) => Buffer): number {
-    const each = oneOfEach(scored, ({ key, value }, later) => ({ key, value: join(value, later.value) }));
-    return this.changeWith((members) => members.changeKept(each)).filter(({ before }) => before === undefined)
-      .length;
+  putStored(scored: readonly Pair[], join: (earlier: Buffer, later: Buffer) => Buffer): number {
+    const merged = sortMergingDuplicates(scored, ({ key, value }, later) => ({
+      key,
+      value: join(value, later.value),
+    }));
+    return this.changeWith((members) => members.changeStored(merged)).filter(
+      ({ before }) => before === undefined,
+    ).length;
   }
 
   deleteAll(members: readonly Buffer[]): number {
     if (members.length === 1) return this.delete(members[0]!) === undefined ? 0 : 1;
-    return this.change(removals(members)).filter(({ before }) => before !== undefined).length;
+    return this.change(toDeletions(members)).filter(({ before }) => before !== undefined).length;
   }
 
   deleteRange(from: number, to: number): void {
     if (from >= to) return;
     // The whole collection is removed at once, whatever its size.
-    if (from <= 0 && to >= this.scores.count) return void this.host.delete(this.key);
+    if (from <= 0 && to >= this.scores.count) return void this.deps.delete(this.key);
     this.edit((members, scores) => {
-      const going = [...scores.from(from, 'up', to - from)].map(({ key }) => key.subarray(SCORE_BYTES));
-      members.deleteAll(going);
+      const removed = [...scores.iterateFrom(from, 'up', to - from)].map(({ key }) =>
+        key.subarray(SCORE_BYTES),
+      );
+      members.deleteAll(removed);
       scores.deleteRange(from, to);
     });
   }
@@ -254,35 +273,37 @@ class SortedHandle implements EditableSorted {
   }
 
   private changeWith(
-    change: (members: EditableHashOrder) => readonly ChangedField[],
+    change: (members: EditableHashOrderedFields) => readonly ChangedField[],
   ): readonly ChangedField[] {
     return this.edit((members, scores) => {
       const changed = change(members);
-      if (!isUnordered(scores)) scores.change(lastOfEach(changed.flatMap(movesInScores)));
+      if (!isScoreIndexUnbuilt(scores)) scores.change(sortKeepingLast(changed.flatMap(scoreTreeChanges)));
       return changed;
     });
   }
 
-  private edit<Result>(edit: (members: EditableHashOrder, scores: EditableOrdered) => Result): Result {
-    return change(this.host, this.key, 'zset', ({ members, scores }) =>
-      edit(new EditableHashOrder(members), scores),
+  private edit<Result>(
+    edit: (members: EditableHashOrderedFields, scores: EditableOrdered) => Result,
+  ): Result {
+    return change(this.deps, this.key, 'zset', ({ members, scores }) =>
+      edit(new EditableHashOrderedFields(members), scores),
     );
   }
 }
 
 /** The changes in the order of scores for a member's new score, or its removal. */
-function movesInScores({ name, before, after }: ChangedField): Change[] {
+function scoreTreeChanges({ name, before, after }: ChangedField): Change[] {
   if (before !== undefined && after?.equals(before)) return [];
   const moves: Change[] = [];
-  if (before !== undefined) moves.push({ key: placeInScores(before, name), value: undefined });
-  if (after !== undefined) moves.push({ key: placeInScores(after, name), value: EMPTY });
+  if (before !== undefined) moves.push({ key: scoreTreeKey(before, name), value: undefined });
+  if (after !== undefined) moves.push({ key: scoreTreeKey(after, name), value: EMPTY });
   return moves;
 }
 
 const SCORE_BYTES = 8;
 
 /** The key of a member in the order of scores. Not by `concat`, which costs as much as the rest of a small change. */
-function placeInScores(score: Buffer, member: Buffer): Buffer {
+function scoreTreeKey(score: Buffer, member: Buffer): Buffer {
   const out = Buffer.allocUnsafe(SCORE_BYTES + member.length);
   score.copy(out);
   member.copy(out, SCORE_BYTES);
@@ -291,7 +312,7 @@ function placeInScores(score: Buffer, member: Buffer): Buffer {
 
 class ItemsHandle implements EditableItems {
   constructor(
-    private readonly host: EditHost,
+    private readonly deps: EditHandleDeps,
     private readonly key: Buffer,
   ) {}
 
@@ -303,12 +324,12 @@ class ItemsHandle implements EditableItems {
     return this.read().at(rank);
   }
 
-  from(rank: number, direction: Direction, most?: number): Iterable<Buffer> {
-    return this.read().from(rank, direction, most);
+  iterateFrom(rank: number, direction: Direction, limit?: number): Iterable<Buffer> {
+    return this.read().iterateFrom(rank, direction, limit);
   }
 
-  ranksOf(item: Buffer, rank: number, direction: Direction, most?: number): Iterable<number> {
-    return this.read().ranksOf(item, rank, direction, most);
+  ranksOf(item: Buffer, rank: number, direction: Direction, limit?: number): Iterable<number> {
+    return this.read().ranksOf(item, rank, direction, limit);
   }
 
   set(rank: number, item: Buffer): void {
@@ -321,15 +342,15 @@ class ItemsHandle implements EditableItems {
 
   deleteRange(from: number, to: number): void {
     if (from >= to) return;
-    if (from <= 0 && to >= this.count) return void this.host.delete(this.key);
+    if (from <= 0 && to >= this.count) return void this.deps.delete(this.key);
     this.edit((items) => items.deleteRange(from, to));
   }
 
   private read(): Items {
-    return readItems(this.host, this.key);
+    return readItems(this.deps, this.key);
   }
 
   private edit(edit: (items: EditableItems) => void): void {
-    change(this.host, this.key, 'list', ({ items }) => edit(items));
+    change(this.deps, this.key, 'list', ({ items }) => edit(items));
   }
 }

@@ -15,7 +15,7 @@ import type {
   Ordered,
   Pair,
 } from '../../model/value-handles.js';
-import { lastOfEach } from '../../tree/key-sort.js';
+import { sortKeepingLast } from '../../tree/key-sort.js';
 
 const HASH_BYTES = 4;
 
@@ -31,11 +31,11 @@ export function scoreKey(memberKey: string, score: string): string {
   return score + memberKey.slice(HASH_BYTES);
 }
 
-function named({ key, value }: Pair): Pair {
+function stripHashPrefix({ key, value }: Pair): Pair {
   return { key: key.subarray(HASH_BYTES), value };
 }
 
-export class HashOrder implements Fields {
+export class HashOrderedFields implements Fields {
   constructor(private readonly pairs: Ordered) {}
 
   get count(): number {
@@ -50,31 +50,31 @@ export class HashOrder implements Fields {
     return this.pairs.getAll(names.map(fieldKey));
   }
 
-  atAll(ranks: readonly number[]): Pair[] {
+  atRanks(ranks: readonly number[]): Pair[] {
     this.pairs.prefetchRanks(ranks);
-    return ranks.map((rank) => named(this.pairs.at(rank)!));
+    return ranks.map((rank) => stripHashPrefix(this.pairs.at(rank)!));
   }
 
   *all(): Iterable<Pair> {
-    for (const pair of this.pairs.from(0, 'up', this.pairs.count)) yield named(pair);
+    for (const pair of this.pairs.iterateFrom(0, 'up', this.pairs.count)) yield stripHashPrefix(pair);
   }
 
-  kept(): Iterable<Pair> {
-    return this.pairs.from(0, 'up', this.pairs.count);
+  storedPairs(): Iterable<Pair> {
+    return this.pairs.iterateFrom(0, 'up', this.pairs.count);
   }
 
   expiries(names: readonly Buffer[]): readonly (number | undefined)[] {
     return names.map(() => undefined);
   }
 
-  get nextDeathMs(): number | undefined {
+  get nextExpiryMs(): number | undefined {
     return undefined;
   }
 
   /** All pairs from `rank` on. Only the first `soon` are loaded ahead, since most readers stop there. */
-  private *upwards(rank: number, soon: number): Iterable<Pair> {
-    yield* this.pairs.from(rank, 'up', soon);
-    yield* this.pairs.from(rank + soon, 'up');
+  private *ascendFrom(rank: number, prefetchCount: number): Iterable<Pair> {
+    yield* this.pairs.iterateFrom(rank, 'up', prefetchCount);
+    yield* this.pairs.iterateFrom(rank + prefetchCount, 'up');
   }
 
   scan(position: number, count: number): FieldPage {
@@ -82,18 +82,18 @@ export class HashOrder implements Fields {
     start.writeUInt32BE(position);
     const pairs: Pair[] = [];
     let previous = -1;
-    for (const pair of this.upwards(this.pairs.below(start), count + 1)) {
+    for (const pair of this.ascendFrom(this.pairs.countBelow(start), count + 1)) {
       const hash = pair.key.readUInt32BE(0);
       if (pairs.length >= count && hash !== previous) return { pairs, next: hash };
       previous = hash;
-      pairs.push(named(pair));
+      pairs.push(stripHashPrefix(pair));
     }
     return { pairs, next: undefined };
   }
 }
 
 /** For a set, a sorted set, or a hash without expiries. */
-export class EditableHashOrder extends HashOrder implements Omit<EditableFields, 'expire'> {
+export class EditableHashOrderedFields extends HashOrderedFields implements Omit<EditableFields, 'expire'> {
   constructor(private readonly editable: EditableOrdered) {
     super(editable);
   }
@@ -112,29 +112,29 @@ export class EditableHashOrder extends HashOrder implements Omit<EditableFields,
     return this.replace(pairs).filter((before) => before === undefined).length;
   }
 
-  putKept(members: readonly Pair[]): number {
-    const sorted = lastOfEach(members);
+  putStored(members: readonly Pair[]): number {
+    const sorted = sortKeepingLast(members);
     if (sorted.length === 1) return this.editable.put(sorted[0]!.key, sorted[0]!.value) === undefined ? 1 : 0;
     return this.editable.change(sorted).filter((before) => before === undefined).length;
   }
 
   deleteAll(names: readonly Buffer[]): number {
     if (names.length === 1) return this.delete(names[0]!) === undefined ? 0 : 1;
-    return this.replace(removals(names)).filter((before) => before !== undefined).length;
+    return this.replace(toDeletions(names)).filter((before) => before !== undefined).length;
   }
 
   /** Like `change`, for callers that need no names: a Buffer for each costs as much as the change. */
   protected replace(changes: readonly Change[]): readonly (Buffer | undefined)[] {
-    return this.editable.change(inHashOrder(changes));
+    return this.editable.change(toStoredChanges(changes));
   }
 
   /** Changes many fields in one pass. Of several changes to one name the last counts. Returns each name once. */
   change(changes: readonly Change[]): readonly ChangedField[] {
-    return this.changeKept(inHashOrder(changes));
+    return this.changeStored(toStoredChanges(changes));
   }
 
   /** Like `change`, for names in their stored form: sorted, each once. */
-  changeKept(sorted: readonly Change[]): readonly ChangedField[] {
+  changeStored(sorted: readonly Change[]): readonly ChangedField[] {
     const before = this.editable.change(sorted);
     return sorted.map(({ key, value }, i) => {
       return { name: key.subarray(HASH_BYTES), before: before[i], after: value };
@@ -142,8 +142,8 @@ export class EditableHashOrder extends HashOrder implements Omit<EditableFields,
   }
 }
 
-function inHashOrder(changes: readonly Change[]): readonly Change[] {
-  return lastOfEach(changes.map(({ key, value }) => ({ key: fieldKey(key), value })));
+function toStoredChanges(changes: readonly Change[]): readonly Change[] {
+  return sortKeepingLast(changes.map(({ key, value }) => ({ key: fieldKey(key), value })));
 }
 
 /** The values that a name had and has. */
@@ -153,6 +153,6 @@ export interface ChangedField {
   readonly after: Buffer | undefined;
 }
 
-export function removals(keys: readonly Buffer[]): Change[] {
+export function toDeletions(keys: readonly Buffer[]): Change[] {
   return keys.map((key) => ({ key, value: undefined }));
 }

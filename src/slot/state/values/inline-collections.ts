@@ -4,7 +4,7 @@
  * The arrays in `root` are never changed in place: a record, a savepoint or a checkpoint may hold them. So an edit costs as much as
  * the array is long, which the bound on inline bodies keeps small. Strings compare as their bytes do, one character a byte.
  */
-import { packed, unpacked } from '../../../util/bytes.js';
+import { fromLatin1, toLatin1 } from '../../../util/bytes.js';
 import { type InlineItems, type InlinePairs, inlinePairs } from '../../model/value-body.js';
 import type { Change, Direction, EditableItems, EditableOrdered, Pair } from '../../model/value-handles.js';
 
@@ -24,9 +24,9 @@ export class InlineOrdered implements EditableOrdered {
   }
 
   get(key: Buffer): Buffer | undefined {
-    const name = packed(key);
+    const name = toLatin1(key);
     const rank = this.rankOf(name);
-    return this.root.keys[rank] === name ? unpacked(this.root.values[rank]!) : undefined;
+    return this.root.keys[rank] === name ? fromLatin1(this.root.values[rank]!) : undefined;
   }
 
   getAll(keys: readonly Buffer[]): readonly (Buffer | undefined)[] {
@@ -35,17 +35,19 @@ export class InlineOrdered implements EditableOrdered {
 
   at(rank: number): Pair | undefined {
     const key = this.root.keys[rank];
-    return key === undefined ? undefined : { key: unpacked(key), value: unpacked(this.root.values[rank]!) };
+    return key === undefined
+      ? undefined
+      : { key: fromLatin1(key), value: fromLatin1(this.root.values[rank]!) };
   }
 
-  below(key: Buffer): number {
-    return this.rankOf(packed(key));
+  countBelow(key: Buffer): number {
+    return this.rankOf(toLatin1(key));
   }
 
-  *from(rank: number, direction: Direction, most = this.count): Iterable<Pair> {
+  *iterateFrom(rank: number, direction: Direction, limit = this.count): Iterable<Pair> {
     const { keys, values } = this.root;
-    for (const at of ranks(keys.length, rank, direction, most)) {
-      yield { key: unpacked(keys[at]!), value: unpacked(values[at]!) };
+    for (const at of ranks(keys.length, rank, direction, limit)) {
+      yield { key: fromLatin1(keys[at]!), value: fromLatin1(values[at]!) };
     }
   }
 
@@ -53,8 +55,8 @@ export class InlineOrdered implements EditableOrdered {
 
   put(key: Buffer, value: Buffer): Buffer | undefined {
     const { keys, values, bytes } = this.root;
-    const name = packed(key);
-    const packedValue = packed(value);
+    const name = toLatin1(key);
+    const packedValue = toLatin1(value);
     const rank = this.rankOf(name);
     if (keys[rank] !== name) {
       this.root = {
@@ -72,46 +74,46 @@ export class InlineOrdered implements EditableOrdered {
         bytes: bytes + packedValue.length - old.length,
       };
     }
-    return unpacked(old);
+    return fromLatin1(old);
   }
 
   delete(key: Buffer): Buffer | undefined {
-    const name = packed(key);
+    const name = toLatin1(key);
     const rank = this.rankOf(name);
     if (this.root.keys[rank] !== name) return undefined;
     const old = this.root.values[rank]!;
     this.deleteRange(rank, rank + 1);
-    return unpacked(old);
+    return fromLatin1(old);
   }
 
   change(changes: readonly Change[]): readonly (Buffer | undefined)[] {
     const { keys, values } = this.root;
     const changedKeys: string[] = [];
     const changedValues: string[] = [];
-    let kept = 0;
-    const keepUpTo = (rank: number): void => {
-      for (; kept < rank; kept++) {
-        changedKeys.push(keys[kept]!);
-        changedValues.push(values[kept]!);
+    let copied = 0;
+    const copyUpTo = (rank: number): void => {
+      for (; copied < rank; copied++) {
+        changedKeys.push(keys[copied]!);
+        changedValues.push(values[copied]!);
       }
     };
-    let isSame = true;
+    let isUnchanged = true;
     const before = changes.map(({ key, value }) => {
-      const name = packed(key);
+      const name = toLatin1(key);
       const rank = this.rankOf(name);
       const old = keys[rank] === name ? values[rank] : undefined;
-      const wanted = value && packed(value);
-      isSame &&= old === wanted;
-      keepUpTo(rank);
-      if (old !== undefined) kept++;
-      if (wanted !== undefined) {
+      const newValue = value && toLatin1(value);
+      isUnchanged &&= old === newValue;
+      copyUpTo(rank);
+      if (old !== undefined) copied++;
+      if (newValue !== undefined) {
         changedKeys.push(name);
-        changedValues.push(wanted);
+        changedValues.push(newValue);
       }
-      return old === undefined ? undefined : unpacked(old);
+      return old === undefined ? undefined : fromLatin1(old);
     });
-    keepUpTo(keys.length);
-    if (!isSame) this.root = inlinePairs(changedKeys, changedValues);
+    copyUpTo(keys.length);
+    if (!isUnchanged) this.root = inlinePairs(changedKeys, changedValues);
     return before;
   }
 
@@ -121,7 +123,7 @@ export class InlineOrdered implements EditableOrdered {
     this.root = {
       keys: keys.toSpliced(from, count),
       values: values.toSpliced(from, count),
-      bytes: bytes - bytesOf(keys, from, to) - bytesOf(values, from, to),
+      bytes: bytes - totalBytes(keys, from, to) - totalBytes(values, from, to),
     };
   }
 
@@ -152,23 +154,23 @@ export class InlineList implements EditableItems {
 
   at(rank: number): Buffer | undefined {
     const item = this.root.items[rank];
-    return item === undefined ? undefined : unpacked(item);
+    return item === undefined ? undefined : fromLatin1(item);
   }
 
-  *from(rank: number, direction: Direction, most = this.count): Iterable<Buffer> {
+  *iterateFrom(rank: number, direction: Direction, limit = this.count): Iterable<Buffer> {
     const { items } = this.root;
-    for (const at of ranks(items.length, rank, direction, most)) yield unpacked(items[at]!);
+    for (const at of ranks(items.length, rank, direction, limit)) yield fromLatin1(items[at]!);
   }
 
-  *ranksOf(item: Buffer, rank: number, direction: Direction, most = this.count): Iterable<number> {
+  *ranksOf(item: Buffer, rank: number, direction: Direction, limit = this.count): Iterable<number> {
     const { items } = this.root;
-    const text = packed(item);
-    for (const at of ranks(items.length, rank, direction, most)) if (items[at] === text) yield at;
+    const text = toLatin1(item);
+    for (const at of ranks(items.length, rank, direction, limit)) if (items[at] === text) yield at;
   }
 
   set(rank: number, item: Buffer): void {
     const { items, bytes } = this.root;
-    const text = packed(item);
+    const text = toLatin1(item);
     this.root = {
       items: items.with(rank, text),
       bytes: bytes + text.length - items[rank]!.length,
@@ -177,10 +179,10 @@ export class InlineList implements EditableItems {
 
   insert(rank: number, added: readonly Buffer[]): void {
     const { items, bytes } = this.root;
-    const texts = added.map(packed);
+    const texts = added.map(toLatin1);
     this.root = {
       items: [...items.slice(0, rank), ...texts, ...items.slice(rank)],
-      bytes: bytes + bytesOf(texts, 0, texts.length),
+      bytes: bytes + totalBytes(texts, 0, texts.length),
     };
   }
 
@@ -188,7 +190,7 @@ export class InlineList implements EditableItems {
     const { items, bytes } = this.root;
     this.root = {
       items: items.toSpliced(from, Math.max(0, to - from)),
-      bytes: bytes - bytesOf(items, from, to),
+      bytes: bytes - totalBytes(items, from, to),
     };
   }
 }
@@ -198,13 +200,14 @@ function insertAt(strings: readonly string[], rank: number, added: string): read
 }
 
 /** Bytes of the strings from `from` to before `to`. */
-function bytesOf(strings: readonly string[], from: number, to: number): number {
+function totalBytes(strings: readonly string[], from: number, to: number): number {
   let bytes = 0;
   for (let i = from; i < to; i++) bytes += strings[i]?.length ?? 0;
   return bytes;
 }
 
-function* ranks(count: number, first: number, direction: Direction, most: number): Iterable<number> {
+function* ranks(count: number, first: number, direction: Direction, limit: number): Iterable<number> {
   const step = direction === 'up' ? 1 : -1;
-  for (let at = first, left = most; at >= 0 && at < count && left > 0; at += step, left--) yield at;
+  for (let at = first, remaining = limit; at >= 0 && at < count && remaining > 0; at += step, remaining--)
+    yield at;
 }

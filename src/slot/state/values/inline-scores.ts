@@ -10,19 +10,19 @@ import { scoreKey } from './hash-ordered-fields.js';
 import { InlineOrdered } from './inline-collections.js';
 
 export class InlineScores implements EditableOrdered {
-  private made: InlineOrdered | undefined;
+  private built: InlineOrdered | undefined;
 
   /** `members` are those of `body`, perhaps changed since. A caller that changes them makes the same change here. */
   constructor(
     private readonly body: SortedBody,
     private readonly members: InlineOrdered,
   ) {
-    this.made = body.scores && new InlineOrdered(body.scores);
+    this.built = body.scores && new InlineOrdered(body.scores);
   }
 
   /** Undefined when the order was never needed. */
   get root(): SortedBody['scores'] {
-    return this.made?.root;
+    return this.built?.root;
   }
 
   get count(): number {
@@ -45,34 +45,34 @@ export class InlineScores implements EditableOrdered {
     return this.ordered.at(rank);
   }
 
-  below(key: Buffer): number {
-    return this.ordered.below(key);
+  countBelow(key: Buffer): number {
+    return this.ordered.countBelow(key);
   }
 
-  from(rank: number, direction: Direction, most?: number): Iterable<Pair> {
-    return this.ordered.from(rank, direction, most);
+  iterateFrom(rank: number, direction: Direction, limit?: number): Iterable<Pair> {
+    return this.ordered.iterateFrom(rank, direction, limit);
   }
 
   prefetchRanks(): void {}
 
   put(key: Buffer, value: Buffer): Buffer | undefined {
-    return this.made?.put(key, value);
+    return this.built?.put(key, value);
   }
 
   delete(key: Buffer): Buffer | undefined {
-    return this.made?.delete(key);
+    return this.built?.delete(key);
   }
 
   change(changes: readonly Change[]): readonly (Buffer | undefined)[] {
-    return this.made?.change(changes) ?? [];
+    return this.built?.change(changes) ?? [];
   }
 
   deleteRange(from: number, to: number): void {
-    this.made?.deleteRange(from, to);
+    this.built?.deleteRange(from, to);
   }
 
   private get ordered(): InlineOrdered {
-    if (this.made !== undefined) return this.made;
+    if (this.built !== undefined) return this.built;
     const { keys, values } = this.members.root;
     // Each character is a byte, so strings sort as their bytes do.
     const ordered = keys.map((key, i) => scoreKey(key, values[i]!)).sort();
@@ -82,12 +82,12 @@ export class InlineScores implements EditableOrdered {
     );
     // Cache the order only in an unchanged body, and never in the empty one, which all new sets share.
     if (this.members.root === this.body.members && keys.length > 0) this.body.scores = root;
-    this.made = new InlineOrdered(root);
-    return this.made;
+    this.built = new InlineOrdered(root);
+    return this.built;
   }
 }
 
 /** Whether the order isn't made yet: then a change of it would be computed for nothing. */
-export function isUnordered(scores: EditableOrdered): boolean {
+export function isScoreIndexUnbuilt(scores: EditableOrdered): boolean {
   return scores instanceof InlineScores && scores.root === undefined;
 }

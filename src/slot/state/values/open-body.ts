@@ -6,25 +6,25 @@
 import { invariant } from '../../../util/assert.js';
 import {
   type Body,
-  type FieldTimes,
+  EMPTY_PAIRS,
+  type FieldExpirySummary,
+  fitsInline,
   type Generation,
   type InlineBody,
-  isInlineSized,
-  NO_PAIRS,
   type PagedBody,
   type SortedBody,
 } from '../../model/value-body.js';
 import type { EditableItems, EditableOrdered } from '../../model/value-handles.js';
 import { allPages, EMPTY_ROOT, type TreeRoot } from '../../tree/tree.js';
-import { EXPIRING_TREES, type ExpiringTrees, fieldTimes } from '../expiry/field-expiry.js';
+import { EXPIRING_TREE_COUNT, type ExpiringTrees, summarizeFieldExpiry } from '../expiry/field-expiry.js';
 import { InlineList, InlineOrdered } from './inline-collections.js';
 import { InlineScores } from './inline-scores.js';
 import {
+  GenerationPages,
   PagedItems,
   PagedOrdered,
-  type PageHandle,
   type PageReader,
-  PagesOfGeneration,
+  type PageWriter,
 } from './paged-collections.js';
 
 /** The trees of a body. The collection's kind decides which ones exist; using another one is a bug. */
@@ -44,33 +44,34 @@ export interface EditedBody extends OpenBody {
 type InlineTree = InlineOrdered | InlineScores | InlineList;
 type PagedTree = PagedOrdered | PagedItems;
 
-export function openToRead(body: Body, isList: boolean, host: PageReader): OpenBody {
-  return body.form === 'paged' ? openPaged(body, isList, host) : new OpenTrees(inlineTrees(body));
+export function openToRead(body: Body, isList: boolean, deps: PageReader): OpenBody {
+  return body.form === 'paged' ? openPaged(body, isList, deps) : new OpenTrees(inlineTrees(body));
 }
 
-export function openToEdit(body: Body, isList: boolean, host: PageHandle): EditedBody {
+export function openToEdit(body: Body, isList: boolean, deps: PageWriter): EditedBody {
   return body.form === 'paged'
-    ? openPaged(body, isList, host)
-    : new OpenInline(body, inlineTrees(body), host);
+    ? openPaged(body, isList, deps)
+    : new OpenInline(body, inlineTrees(body), deps);
 }
 
 /** Opens a hash with the trees of its fields' expiries, even if they are empty. */
-export function openWithExpiries(body: Body, host: PageHandle): EditedBody {
+export function openWithExpiries(body: Body, deps: PageWriter): EditedBody {
   if (body.form === 'paged') {
     const roots = body.roots.length > 1 ? body.roots : [...body.roots, EMPTY_ROOT, EMPTY_ROOT];
-    return openPaged({ ...body, roots }, false, host);
+    return openPaged({ ...body, roots }, false, deps);
   }
   const trees = inlineTrees(body);
-  const more = trees.length > 1 ? [] : [new InlineOrdered(NO_PAIRS), new InlineOrdered(NO_PAIRS)];
-  return new OpenInline(body, [...trees, ...more], host);
+  const expiryTrees =
+    trees.length > 1 ? [] : [new InlineOrdered(EMPTY_PAIRS), new InlineOrdered(EMPTY_PAIRS)];
+  return new OpenInline(body, [...trees, ...expiryTrees], deps);
 }
 
 /** Copies a body's pages, with the same numbers, under a generation of their own. Pages never change, so both generations share their content. */
-export function copyPaged(body: PagedBody, key: Buffer, host: PageHandle): PagedBody {
-  const generation = host.newGeneration(key);
-  const source = new PagesOfGeneration(host, body.generation, body.roots);
+export function copyPaged(body: PagedBody, key: Buffer, deps: PageWriter): PagedBody {
+  const generation = deps.newGeneration(key);
+  const source = new GenerationPages(deps, body.generation, body.roots);
   for (const root of body.roots) {
-    for (const [page, content] of allPages(source, root)) host.writePage({ generation, page }, content, 1);
+    for (const [page, content] of allPages(source, root)) deps.writePage({ generation, page }, content, 1);
   }
   return { ...body, generation };
 }
@@ -87,8 +88,8 @@ class OpenTrees<Tree extends InlineTree | PagedTree> implements OpenBody {
   }
 
   get expiring(): ExpiringTrees | undefined {
-    if (this.trees.length !== EXPIRING_TREES) return undefined;
-    return { members: this.ordered(0), expiries: this.ordered(1), deaths: this.ordered(2) };
+    if (this.trees.length !== EXPIRING_TREE_COUNT) return undefined;
+    return { members: this.ordered(0), expiries: this.ordered(1), byExpiry: this.ordered(2) };
   }
 
   get items(): EditableItems {
@@ -109,42 +110,43 @@ class OpenTrees<Tree extends InlineTree | PagedTree> implements OpenBody {
 
 class OpenInline extends OpenTrees<InlineTree> implements EditedBody {
   constructor(
-    private readonly before: InlineBody,
+    private readonly original: InlineBody,
     trees: readonly InlineTree[],
-    private readonly host: PageHandle,
+    private readonly deps: PageWriter,
   ) {
     super(trees);
   }
 
   body(key: Buffer): Body {
-    if (staysQuiet(this.before, this.trees)) return this.before;
-    const times = this.expiring && fieldTimes(this.expiring);
-    const trees = this.expiring !== undefined && times === undefined ? this.trees.slice(0, 1) : this.trees;
-    const body = inlineBody(trees, times);
-    if (isInlineSized(body, this.host.limits)) return body;
-    return buildPaged(trees, times, this.host.newGeneration(key), this.host);
+    if (isUnchanged(this.original, this.trees)) return this.original;
+    const fieldExpiry = this.expiring && summarizeFieldExpiry(this.expiring);
+    const trees =
+      this.expiring !== undefined && fieldExpiry === undefined ? this.trees.slice(0, 1) : this.trees;
+    const body = inlineBody(trees, fieldExpiry);
+    if (fitsInline(body, this.deps.limits)) return body;
+    return buildPaged(trees, fieldExpiry, this.deps.newGeneration(key), this.deps);
   }
 }
 
 class OpenPaged extends OpenTrees<PagedTree> implements EditedBody {
   constructor(
-    private readonly before: PagedBody,
-    private readonly pages: PagesOfGeneration,
+    private readonly original: PagedBody,
+    private readonly pages: GenerationPages,
     trees: readonly PagedTree[],
   ) {
     super(trees);
   }
 
   body(): Body {
-    if (!this.pages.changed) return this.before;
-    const times = this.expiring && fieldTimes(this.expiring);
-    return { ...this.before, roots: this.trees.map(({ root }) => root), times };
+    if (!this.pages.changed) return this.original;
+    const fieldExpiry = this.expiring && summarizeFieldExpiry(this.expiring);
+    return { ...this.original, roots: this.trees.map(({ root }) => root), fieldExpiry };
   }
 }
 
-function openPaged(body: PagedBody, isList: boolean, host: PageReader): OpenPaged {
-  const pages = new PagesOfGeneration(host, body.generation, body.roots);
-  const { pageBytesTarget } = host.limits;
+function openPaged(body: PagedBody, isList: boolean, deps: PageReader): OpenPaged {
+  const pages = new GenerationPages(deps, body.generation, body.roots);
+  const { pageBytesTarget } = deps.limits;
   const tree = (root: TreeRoot): PagedTree =>
     isList ? new PagedItems(pages, root, pageBytesTarget) : new PagedOrdered(pages, root, pageBytesTarget);
   return new OpenPaged(body, pages, body.roots.map(tree));
@@ -152,28 +154,28 @@ function openPaged(body: PagedBody, isList: boolean, host: PageReader): OpenPage
 
 function buildPaged(
   trees: readonly InlineTree[],
-  times: FieldTimes | undefined,
+  fieldExpiry: FieldExpirySummary | undefined,
   generation: Generation,
-  host: PageHandle,
+  deps: PageWriter,
 ): PagedBody {
-  const pages = new PagesOfGeneration(host, generation, []);
-  const { pageBytesTarget } = host.limits;
+  const pages = new GenerationPages(deps, generation, []);
+  const { pageBytesTarget } = deps.limits;
   const roots = trees.map((tree) => {
     const Paged = tree instanceof InlineList ? PagedItems : PagedOrdered;
     const built = new Paged(pages, EMPTY_ROOT, pageBytesTarget);
     built.build(tree.texts);
     return built.root;
   });
-  return { form: 'paged', generation, roots, times };
+  return { form: 'paged', generation, roots, fieldExpiry };
 }
 
 /** Whether nothing was changed. */
-function staysQuiet(before: InlineBody, [first, second]: readonly InlineTree[]): boolean {
+function isUnchanged(original: InlineBody, [first, second]: readonly InlineTree[]): boolean {
   if (second instanceof InlineOrdered) {
-    const expiries = before.form === 'expiring' ? before.expiries : NO_PAIRS;
+    const expiries = original.form === 'expiring' ? original.expiries : EMPTY_PAIRS;
     if (second.root !== expiries) return false;
   }
-  return first!.root === (before.form === 'items' ? before.list : before.members);
+  return first!.root === (original.form === 'items' ? original.list : original.members);
 }
 
 function inlineTrees(body: InlineBody): readonly InlineTree[] {
@@ -183,7 +185,7 @@ function inlineTrees(body: InlineBody): readonly InlineTree[] {
     case 'sorted':
       return sortedTrees(body);
     case 'expiring':
-      return [body.members, body.expiries, body.deaths].map((pairs) => new InlineOrdered(pairs));
+      return [body.members, body.expiries, body.byExpiry].map((pairs) => new InlineOrdered(pairs));
     case 'items':
       return [new InlineList(body.list)];
   }
@@ -196,13 +198,13 @@ function sortedTrees(body: SortedBody): readonly InlineTree[] {
 
 function inlineBody(
   [first, second, third]: readonly InlineTree[],
-  times: FieldTimes | undefined,
+  fieldExpiry: FieldExpirySummary | undefined,
 ): InlineBody {
   if (first instanceof InlineList) return { form: 'items', list: first.root };
   invariant(first instanceof InlineOrdered, 'no members');
   const members = first.root;
-  if (second instanceof InlineOrdered && third instanceof InlineOrdered && times !== undefined) {
-    return { form: 'expiring', members, expiries: second.root, deaths: third.root, times };
+  if (second instanceof InlineOrdered && third instanceof InlineOrdered && fieldExpiry !== undefined) {
+    return { form: 'expiring', members, expiries: second.root, byExpiry: third.root, fieldExpiry };
   }
   return second instanceof InlineScores
     ? { form: 'sorted', members, scores: second.root }

@@ -7,35 +7,35 @@
 
 import type { BodyLimits, Generation } from '../../model/value-body.js';
 import type { Change, Direction, EditableItems, EditableOrdered, Pair } from '../../model/value-handles.js';
-import { orderOf } from '../../tree/key-sort.js';
+import { sortedIndexes } from '../../tree/key-sort.js';
 import { OrderedTree } from '../../tree/ordered-tree.js';
 import { PositionalTree } from '../../tree/positional-tree.js';
 import {
-  aimAtRank,
   descend,
   type PageNumber,
   type Pages,
+  selectByRank,
   type TreePage,
   type TreeRoot,
 } from '../../tree/tree.js';
-import type { PageOfGeneration } from '../pool/page-pool.js';
+import type { PageId } from '../pool/page-pool.js';
 
 /** Pages as a run sees them. */
 export interface PageReader {
   readonly limits: BodyLimits;
   /** Throws PageFault when the page isn't in memory. */
-  readPage(at: PageOfGeneration): TreePage;
+  readPage(pageId: PageId): TreePage;
   /** Whether all pages of the generation are in memory: then there is nothing to load ahead. */
-  holdsAll(generation: Generation): boolean;
+  isFullyCached(generation: Generation): boolean;
   /** Throws PageFault for all of these pages that memory lacks. */
   prefetchPages(generation: Generation, pages: readonly PageNumber[]): void;
   /** Announces a long read. Throws PageFault when peers have to be informed first. */
   willRead(entries: number): void;
 }
 
-export interface PageHandle extends PageReader {
+export interface PageWriter extends PageReader {
   /** undefined frees the page. `newFrom`: the body that is edited had no page of this number, or above. */
-  writePage(at: PageOfGeneration, content: TreePage | undefined, newFrom: PageNumber): void;
+  writePage(pageId: PageId, content: TreePage | undefined, newFrom: PageNumber): void;
   /** A generation for a key that has become large. */
   newGeneration(key: Buffer): Generation;
 }
@@ -44,17 +44,17 @@ export interface PageHandle extends PageReader {
 const READ_AHEAD_ENTRIES_MIN = 64;
 
 /** Up to this many keys are looked up one by one if all pages are in memory: that takes less time than sorting them. */
-const FEW_KEYS = 8;
+const INDIVIDUAL_LOOKUPS_MAX = 8;
 
 /** The pages of one generation. */
-export class PagesOfGeneration implements Pages {
+export class GenerationPages implements Pages {
   /** Whether anything was written or freed. */
   changed = false;
   private nextPage: PageNumber;
   private readonly newFrom: PageNumber;
 
   constructor(
-    private readonly host: PageReader | PageHandle,
+    private readonly deps: PageReader | PageWriter,
     private readonly generation: Generation,
     roots: readonly TreeRoot[],
   ) {
@@ -63,19 +63,19 @@ export class PagesOfGeneration implements Pages {
   }
 
   read(page: PageNumber): TreePage {
-    return this.host.readPage({ generation: this.generation, page });
+    return this.deps.readPage({ generation: this.generation, page });
   }
 
   get allInMemory(): boolean {
-    return this.host.holdsAll(this.generation);
+    return this.deps.isFullyCached(this.generation);
   }
 
   prefetch(pages: readonly PageNumber[]): void {
-    if (!this.allInMemory) this.host.prefetchPages(this.generation, pages);
+    if (!this.allInMemory) this.deps.prefetchPages(this.generation, pages);
   }
 
   willRead(entries: number): void {
-    this.host.willRead(entries);
+    this.deps.willRead(entries);
   }
 
   write(page: PageNumber, content: TreePage): void {
@@ -92,7 +92,7 @@ export class PagesOfGeneration implements Pages {
 
   private put(page: PageNumber, content: TreePage | undefined): void {
     this.changed = true;
-    (this.host as PageHandle).writePage({ generation: this.generation, page }, content, this.newFrom);
+    (this.deps as PageWriter).writePage({ generation: this.generation, page }, content, this.newFrom);
   }
 }
 
@@ -100,7 +100,7 @@ export class PagedOrdered implements EditableOrdered {
   private readonly tree: OrderedTree;
 
   constructor(
-    private readonly pages: PagesOfGeneration,
+    private readonly pages: GenerationPages,
     root: TreeRoot,
     pageBytesTarget: number,
   ) {
@@ -120,8 +120,9 @@ export class PagedOrdered implements EditableOrdered {
   }
 
   getAll(keys: readonly Buffer[]): readonly (Buffer | undefined)[] {
-    if (keys.length <= FEW_KEYS && this.pages.allInMemory) return keys.map((key) => this.tree.get(key));
-    const order = orderOf(keys);
+    if (keys.length <= INDIVIDUAL_LOOKUPS_MAX && this.pages.allInMemory)
+      return keys.map((key) => this.tree.get(key));
+    const order = sortedIndexes(keys);
     const values: (Buffer | undefined)[] = keys.map(() => undefined);
     this.tree.getAll(order.map((at) => keys[at]!)).forEach((value, i) => {
       values[order[i]!] = value;
@@ -133,18 +134,18 @@ export class PagedOrdered implements EditableOrdered {
     return this.tree.at(rank);
   }
 
-  below(key: Buffer): number {
+  countBelow(key: Buffer): number {
     return this.tree.rank(key).rank;
   }
 
-  from(rank: number, direction: Direction, most = Number.POSITIVE_INFINITY): Iterable<Pair> {
-    const { from, to } = rangeOf(rank, direction, most, this.count);
-    if (isLong(most)) this.tree.readAhead(from, to);
+  iterateFrom(rank: number, direction: Direction, limit = Number.POSITIVE_INFINITY): Iterable<Pair> {
+    const { from, to } = rankRange(rank, direction, limit, this.count);
+    if (shouldReadAhead(limit)) this.tree.readAhead(from, to);
     return direction === 'up' ? this.tree.ascend(from, to) : this.tree.descend(from, to);
   }
 
   prefetchRanks(ranks: readonly number[]): void {
-    if (!this.pages.allInMemory) descend(this.pages, this.root, ranks.map(aimAtRank));
+    if (!this.pages.allInMemory) descend(this.pages, this.root, ranks.map(selectByRank));
   }
 
   put(key: Buffer, value: Buffer): Buffer | undefined {
@@ -188,14 +189,14 @@ export class PagedItems implements EditableItems {
     return this.tree.at(rank);
   }
 
-  from(rank: number, direction: Direction, most = Number.POSITIVE_INFINITY): Iterable<Buffer> {
-    const { from, to } = rangeOf(rank, direction, most, this.count);
-    if (isLong(most)) this.tree.readAhead(from, to);
+  iterateFrom(rank: number, direction: Direction, limit = Number.POSITIVE_INFINITY): Iterable<Buffer> {
+    const { from, to } = rankRange(rank, direction, limit, this.count);
+    if (shouldReadAhead(limit)) this.tree.readAhead(from, to);
     return direction === 'up' ? this.tree.ascend(from, to) : this.tree.descend(from, to);
   }
 
-  ranksOf(item: Buffer, rank: number, direction: Direction, most = this.count): Iterable<number> {
-    const { from, to } = rangeOf(rank, direction, most, this.count);
+  ranksOf(item: Buffer, rank: number, direction: Direction, limit = this.count): Iterable<number> {
+    const { from, to } = rankRange(rank, direction, limit, this.count);
     return this.tree.ranksOf(item, from, to, direction === 'up' ? 1 : -1);
   }
 
@@ -217,19 +218,19 @@ export class PagedItems implements EditableItems {
 }
 
 /** Whether the read is long enough to load all of its pages at once. */
-function isLong(most: number): boolean {
-  return most > READ_AHEAD_ENTRIES_MIN && most < Number.POSITIVE_INFINITY;
+function shouldReadAhead(limit: number): boolean {
+  return limit > READ_AHEAD_ENTRIES_MIN && limit < Number.POSITIVE_INFINITY;
 }
 
 /** The ranks that are read, in either direction, as [from, to). */
-function rangeOf(
+function rankRange(
   rank: number,
   direction: Direction,
-  most: number,
+  limit: number,
   count: number,
 ): { readonly from: number; readonly to: number } {
   if (rank < 0 || rank >= count) return { from: 0, to: 0 };
   return direction === 'up'
-    ? { from: rank, to: Math.min(count, rank + most) }
-    : { from: Math.max(0, rank + 1 - most), to: rank + 1 };
+    ? { from: rank, to: Math.min(count, rank + limit) }
+    : { from: Math.max(0, rank + 1 - limit), to: rank + 1 };
 }

@@ -5,48 +5,48 @@
  * A short array lies in the key's record. A longer one lies in pages of one size, numbered by their offset: so a bit is read and set without
  * a tree. A page that was never written is not stored (sparse-pages.ts): a filter for a billion elements is made at once.
  */
-import { packed, unpacked } from '../../../util/bytes.js';
+import { fromLatin1, toLatin1 } from '../../../util/bytes.js';
 import type { ModuleKind } from '../../../util/module-kinds.js';
 import type { BytesRecord } from '../../model/txn.js';
 import type { Generation, LongString } from '../../model/value-body.js';
 import type { EditableSparseBytes, SparseBytes } from '../../model/value-handles.js';
-import { byteAt, contentOf } from '../../tree/byte-list.js';
+import { byteAt, rawContent } from '../../tree/byte-list.js';
 import type { LeafPage } from '../../tree/page.js';
 import { type PageNumber, READ_AHEAD_PAGES_MAX } from '../../tree/tree.js';
-import { ChangedPage, copyOf } from '../pool/changed-page.js';
-import type { EditHost, ReadHost } from './handle-deps.js';
-import type { PageHandle, PageReader } from './paged-collections.js';
-import { FIRST_SPARSE_PAGE, ZEROS } from './sparse-pages.js';
+import { ChangedPage, immutableCopy } from '../pool/changed-page.js';
+import type { EditHandleDeps, ReadHandleDeps } from './handle-deps.js';
+import type { PageReader, PageWriter } from './paged-collections.js';
+import { FIRST_SPARSE_PAGE, ZERO_PAGE } from './sparse-pages.js';
 
 /** A `newFrom` above all page numbers: no page of an existing value may be written ahead of its record. */
-const NONE_NEW: PageNumber = 0xffffffff;
+const NO_NEW_PAGES: PageNumber = 0xffffffff;
 
-export function readSparseBytes(host: ReadHost, key: Buffer, kind: ModuleKind): SparseBytes {
-  return new Reader(host, recordAt(host, key, kind));
+export function readSparseBytes(deps: ReadHandleDeps, key: Buffer, kind: ModuleKind): SparseBytes {
+  return new SparseBytesReader(deps, recordAt(deps, key, kind));
 }
 
-export function editSparseBytes(host: EditHost, key: Buffer, kind: ModuleKind): EditableSparseBytes {
-  return new Editor(host, key, kind, recordAt(host, key, kind));
+export function editSparseBytes(deps: EditHandleDeps, key: Buffer, kind: ModuleKind): EditableSparseBytes {
+  return new SparseBytesEditor(deps, key, kind, recordAt(deps, key, kind));
 }
 
 /** The same bytes under a generation of their own. */
-export function copyBytes(host: PageHandle, record: BytesRecord, to: Buffer): BytesRecord {
+export function copySparseBytes(deps: PageWriter, record: BytesRecord, to: Buffer): BytesRecord {
   const { bytes: from } = record;
   if (typeof from === 'string') return record;
-  const generation = beginRun(host, to);
-  for (const pages of groupsOf(from, 0, from.bytes)) {
-    host.willRead(pages.length);
-    prefetchPages(host, from.generation, pages);
+  const generation = startGeneration(deps, to);
+  for (const pages of pageBatches(from, 0, from.bytes)) {
+    deps.willRead(pages.length);
+    prefetchPages(deps, from.generation, pages);
     for (const page of pages) {
-      const content = pageAt(host, from, page);
-      if (content !== ZEROS) host.writePage({ generation, page }, copyOf(content), 1);
+      const content = pageAt(deps, from, page);
+      if (content !== ZERO_PAGE) deps.writePage({ generation, page }, immutableCopy(content), 1);
     }
   }
   return { ...record, bytes: { ...from, generation } };
 }
 
-function recordAt(host: ReadHost, key: Buffer, kind: ModuleKind): BytesRecord | undefined {
-  const record = host.get(key);
+function recordAt(deps: ReadHandleDeps, key: Buffer, kind: ModuleKind): BytesRecord | undefined {
+  const record = deps.get(key);
   if (record === undefined) return undefined;
   // Handlers check the kind first. If one doesn't, that fails the command and not the process.
   if (record.kind !== kind || !('bytes' in record))
@@ -54,18 +54,18 @@ function recordAt(host: ReadHost, key: Buffer, kind: ModuleKind): BytesRecord | 
   return record;
 }
 
-class Reader implements SparseBytes {
+class SparseBytesReader implements SparseBytes {
   /** The page that was read last. A byte is mostly read before it is set, and small filters of a chain share a page. */
-  protected lastNumber: PageNumber | undefined;
-  private lastPage = ZEROS;
+  protected lastPageNumber: PageNumber | undefined;
+  private lastPage = ZERO_PAGE;
 
   constructor(
-    protected readonly host: PageReader,
+    protected readonly deps: PageReader,
     protected readonly record: BytesRecord | undefined,
   ) {}
 
   get head(): Buffer | undefined {
-    return this.record && unpacked(this.record.head);
+    return this.record && fromLatin1(this.record.head);
   }
 
   get length(): number {
@@ -75,26 +75,26 @@ class Reader implements SparseBytes {
 
   get isLoaded(): boolean {
     const bytes = this.record?.bytes ?? '';
-    return typeof bytes === 'string' || this.host.holdsAll(bytes.generation);
+    return typeof bytes === 'string' || this.deps.isFullyCached(bytes.generation);
   }
 
-  prefetch(places: readonly number[]): void {
+  prefetch(offsets: readonly number[]): void {
     const bytes = this.record?.bytes ?? '';
     if (typeof bytes === 'string' || this.isLoaded) return;
-    const pages = new Set(places.map((place) => numberAt(bytes, place)));
-    this.host.prefetchPages(bytes.generation, [...pages]);
+    const pages = new Set(offsets.map((offset) => pageNumberAt(bytes, offset)));
+    this.deps.prefetchPages(bytes.generation, [...pages]);
   }
 
-  at(place: number): number {
+  at(offset: number): number {
     const bytes = this.record?.bytes ?? '';
-    if (typeof bytes === 'string') return bytes.charCodeAt(place) | 0;
-    return byteAt(this.page(bytes, numberAt(bytes, place)).strings, place % bytes.chunkBytes);
+    if (typeof bytes === 'string') return bytes.charCodeAt(offset) | 0;
+    return byteAt(this.page(bytes, pageNumberAt(bytes, offset)).strings, offset % bytes.chunkBytes);
   }
 
   protected page(bytes: LongString, number: PageNumber): LeafPage {
-    if (number !== this.lastNumber) {
-      this.lastPage = pageAt(this.host, bytes, number);
-      this.lastNumber = number;
+    if (number !== this.lastPageNumber) {
+      this.lastPage = pageAt(this.deps, bytes, number);
+      this.lastPageNumber = number;
     }
     return this.lastPage;
   }
@@ -106,12 +106,12 @@ class Reader implements SparseBytes {
       out.write(bytes.slice(from, to), 'latin1');
       return out;
     }
-    for (const pages of groupsOf(bytes, from, Math.min(to, bytes.bytes))) {
-      this.host.willRead(pages.length);
-      prefetchPages(this.host, bytes.generation, pages);
+    for (const pages of pageBatches(bytes, from, Math.min(to, bytes.bytes))) {
+      this.deps.willRead(pages.length);
+      prefetchPages(this.deps, bytes.generation, pages);
       for (const page of pages) {
         const start = (page - FIRST_SPARSE_PAGE) * bytes.chunkBytes;
-        const content = contentOf(pageAt(this.host, bytes, page).strings);
+        const content = rawContent(pageAt(this.deps, bytes, page).strings);
         const part = content.slice(Math.max(0, from - start), to - start);
         if (typeof part === 'string') out.write(part, Math.max(0, start - from), 'latin1');
         else part.copy(out, Math.max(0, start - from));
@@ -121,112 +121,113 @@ class Reader implements SparseBytes {
   }
 }
 
-class Editor extends Reader implements EditableSparseBytes {
+class SparseBytesEditor extends SparseBytesReader implements EditableSparseBytes {
   /** Pages that are changed, by their index in the array, until they are saved. */
-  private readonly pieces = new Map<number, ChangedPage>();
-  private readonly pieceBytes: number;
+  private readonly changedPages = new Map<number, ChangedPage>();
+  private readonly pageBytes: number;
 
   constructor(
-    protected override readonly host: EditHost,
+    protected override readonly deps: EditHandleDeps,
     private readonly key: Buffer,
     private readonly kind: ModuleKind,
     record: BytesRecord | undefined,
   ) {
-    super(host, record);
+    super(deps, record);
     const bytes = record?.bytes ?? '';
-    this.pieceBytes = typeof bytes === 'string' ? host.limits.pageBytesTarget : bytes.chunkBytes;
+    this.pageBytes = typeof bytes === 'string' ? deps.limits.pageBytesTarget : bytes.chunkBytes;
   }
 
-  override at(place: number): number {
-    const { pieces, pieceBytes } = this;
-    if (pieces.size === 0) return super.at(place);
-    return pieces.get(Math.floor(place / pieceBytes))?.at(place % pieceBytes) ?? super.at(place);
+  override at(offset: number): number {
+    const { changedPages, pageBytes } = this;
+    if (changedPages.size === 0) return super.at(offset);
+    return changedPages.get(Math.floor(offset / pageBytes))?.at(offset % pageBytes) ?? super.at(offset);
   }
 
   override slice(from: number, to: number): Buffer {
     const out = super.slice(from, to);
-    for (const [number, piece] of this.pieces) piece.copy(out, number * this.pieceBytes - from);
+    for (const [number, changedPage] of this.changedPages)
+      changedPage.copyChangesTo(out, number * this.pageBytes - from);
     return out;
   }
 
-  set(place: number, byte: number): void {
-    this.pieceAt(Math.floor(place / this.pieceBytes)).set(place % this.pieceBytes, byte);
+  set(offset: number, byte: number): void {
+    this.changedPageAt(Math.floor(offset / this.pageBytes)).set(offset % this.pageBytes, byte);
   }
 
-  write(place: number, bytes: Buffer): void {
-    const { pieceBytes } = this;
+  write(offset: number, bytes: Buffer): void {
+    const { pageBytes } = this;
     for (let from = 0; from < bytes.length; ) {
-      const at = (place + from) % pieceBytes;
-      const part = bytes.subarray(from, from + pieceBytes - at);
-      const number = Math.floor((place + from) / pieceBytes);
-      const start = place + from;
+      const at = (offset + from) % pageBytes;
+      const part = bytes.subarray(from, from + pageBytes - at);
+      const number = Math.floor((offset + from) / pageBytes);
+      const start = offset + from;
       from += part.length;
       // Writing zeros over zeros would only create needless pages.
-      const isSame = isZeros(part) && isZeros(this.slice(start, start + part.length));
-      if (!isSame) this.pieceAt(number).write(at, part);
+      const isUnchanged = isZeros(part) && isZeros(this.slice(start, start + part.length));
+      if (!isUnchanged) this.changedPageAt(number).write(at, part);
     }
   }
 
   save(head: Buffer, length = this.length): void {
-    const { host, key, kind, record } = this;
-    const bytes = this.saved(length);
-    host.put(key, { kind, head: packed(head), bytes, expireAtMs: record?.expireAtMs });
-    this.pieces.clear();
-    this.lastNumber = undefined;
+    const { deps, key, kind, record } = this;
+    const bytes = this.writeChanges(length);
+    deps.put(key, { kind, head: toLatin1(head), bytes, expireAtMs: record?.expireAtMs });
+    this.changedPages.clear();
+    this.lastPageNumber = undefined;
   }
 
-  private pieceAt(number: number): ChangedPage {
-    let piece = this.pieces.get(number);
-    if (piece === undefined) {
-      piece = new ChangedPage(this.pageBefore(number), this.pieceBytes);
-      this.pieces.set(number, piece);
+  private changedPageAt(number: number): ChangedPage {
+    let changedPage = this.changedPages.get(number);
+    if (changedPage === undefined) {
+      changedPage = new ChangedPage(this.basePage(number), this.pageBytes);
+      this.changedPages.set(number, changedPage);
     }
-    return piece;
+    return changedPage;
   }
 
-  private pageBefore(number: number): LeafPage | string {
+  private basePage(number: number): LeafPage | string {
     const bytes = this.record?.bytes ?? '';
-    const from = number * this.pieceBytes;
-    if (typeof bytes === 'string') return bytes.slice(from, from + this.pieceBytes);
-    return from < bytes.bytes ? this.page(bytes, FIRST_SPARSE_PAGE + number) : ZEROS;
+    const from = number * this.pageBytes;
+    if (typeof bytes === 'string') return bytes.slice(from, from + this.pageBytes);
+    return from < bytes.bytes ? this.page(bytes, FIRST_SPARSE_PAGE + number) : ZERO_PAGE;
   }
 
-  private saved(length: number): string | LongString {
-    const { host, pieces, pieceBytes } = this;
+  private writeChanges(length: number): string | LongString {
+    const { deps, changedPages, pageBytes } = this;
     const before = this.record?.bytes ?? '';
-    if (typeof before === 'string' && length <= host.limits.inlineBytesMax)
-      return pieces.size === 0 && length === before.length ? before : packed(this.slice(0, length));
+    if (typeof before === 'string' && length <= deps.limits.inlineBytesMax)
+      return changedPages.size === 0 && length === before.length ? before : toLatin1(this.slice(0, length));
     const isNew = typeof before === 'string';
     // The bytes that lay in the record move to pages, too.
-    if (isNew) for (let at = 0; at < before.length; at += pieceBytes) this.pieceAt(at / pieceBytes);
-    const generation = isNew ? beginRun(host, this.key) : before.generation;
-    for (const [number, piece] of pieces) {
+    if (isNew) for (let at = 0; at < before.length; at += pageBytes) this.changedPageAt(at / pageBytes);
+    const generation = isNew ? startGeneration(deps, this.key) : before.generation;
+    for (const [number, changedPage] of changedPages) {
       const page = FIRST_SPARSE_PAGE + number;
-      host.writePage({ generation, page }, piece, isNew ? 1 : NONE_NEW);
+      deps.writePage({ generation, page }, changedPage, isNew ? 1 : NO_NEW_PAGES);
     }
-    return { form: 'chunks', generation, bytes: length, chunkBytes: pieceBytes };
+    return { form: 'chunks', generation, bytes: length, chunkBytes: pageBytes };
   }
 }
 
 /** Begins a generation by writing its first page, even if empty: so the pool knows the generation from its start, and that it holds all its pages. */
-function beginRun(host: PageHandle, key: Buffer): Generation {
-  const generation = host.newGeneration(key);
-  host.writePage({ generation, page: FIRST_SPARSE_PAGE }, ZEROS, 1);
+function startGeneration(deps: PageWriter, key: Buffer): Generation {
+  const generation = deps.newGeneration(key);
+  deps.writePage({ generation, page: FIRST_SPARSE_PAGE }, ZERO_PAGE, 1);
   return generation;
 }
 
-function pageAt(host: PageReader, { generation }: LongString, page: PageNumber): LeafPage {
-  const content = host.readPage({ generation, page });
+function pageAt(deps: PageReader, { generation }: LongString, page: PageNumber): LeafPage {
+  const content = deps.readPage({ generation, page });
   if (content.kind !== 'leaf') throw new Error(`page ${page} is no piece of a run of bytes`);
   return content;
 }
 
-function numberAt({ chunkBytes }: LongString, place: number): PageNumber {
-  return FIRST_SPARSE_PAGE + Math.floor(place / chunkBytes);
+function pageNumberAt({ chunkBytes }: LongString, offset: number): PageNumber {
+  return FIRST_SPARSE_PAGE + Math.floor(offset / chunkBytes);
 }
 
 /** The pages of the bytes from `from` up to but excluding `to`, in groups that are loaded together. */
-function* groupsOf({ chunkBytes }: LongString, from: number, to: number): Generator<PageNumber[]> {
+function* pageBatches({ chunkBytes }: LongString, from: number, to: number): Generator<PageNumber[]> {
   const end = Math.ceil(to / chunkBytes);
   for (let first = Math.floor(from / chunkBytes); first < end; first += READ_AHEAD_PAGES_MAX) {
     const count = Math.min(READ_AHEAD_PAGES_MAX, end - first);
@@ -234,8 +235,8 @@ function* groupsOf({ chunkBytes }: LongString, from: number, to: number): Genera
   }
 }
 
-function prefetchPages(host: PageReader, generation: Generation, pages: readonly PageNumber[]): void {
-  if (!host.holdsAll(generation)) host.prefetchPages(generation, pages);
+function prefetchPages(deps: PageReader, generation: Generation, pages: readonly PageNumber[]): void {
+  if (!deps.isFullyCached(generation)) deps.prefetchPages(generation, pages);
 }
 
 const ALL_ZEROS = Buffer.alloc(64 * 1024);

@@ -5,7 +5,7 @@
  * collections a stream outlives its last row.
  */
 import { invariant } from '../../../util/assert.js';
-import { packed, unpacked } from '../../../util/bytes.js';
+import { fromLatin1, toLatin1 } from '../../../util/bytes.js';
 import type { RowsKind, RowsRecord } from '../../model/txn.js';
 import { emptyBody } from '../../model/value-body.js';
 import type {
@@ -16,25 +16,25 @@ import type {
   Pair,
   Stream,
 } from '../../model/value-handles.js';
-import { lastOfEach } from '../../tree/key-sort.js';
-import type { EditHost, ReadHost } from './handle-deps.js';
+import { sortKeepingLast } from '../../tree/key-sort.js';
+import type { EditHandleDeps, ReadHandleDeps } from './handle-deps.js';
 import { openToEdit, openToRead } from './open-body.js';
 
-export function readStream(host: ReadHost, key: Buffer, kind: RowsKind = 'stream'): Stream {
-  const record = recordAt(host, key, kind);
+export function readStream(deps: ReadHandleDeps, key: Buffer, kind: RowsKind = 'stream'): Stream {
+  const record = recordAt(deps, key, kind);
   return {
-    head: record && unpacked(record.head),
-    rows: rowsOf(host, record),
-    isLoaded: isLoaded(host, record),
+    head: record && fromLatin1(record.head),
+    rows: rowsOf(deps, record),
+    isLoaded: isLoaded(deps, record),
   };
 }
 
-export function editStream(host: EditHost, key: Buffer, kind: RowsKind = 'stream'): EditableStream {
-  return new StreamEditor(host, key, kind);
+export function editStream(deps: EditHandleDeps, key: Buffer, kind: RowsKind = 'stream'): EditableStream {
+  return new StreamEditor(deps, key, kind);
 }
 
-function recordAt(host: ReadHost, key: Buffer, kind: RowsKind): RowsRecord | undefined {
-  const record = host.get(key);
+function recordAt(deps: ReadHandleDeps, key: Buffer, kind: RowsKind): RowsRecord | undefined {
+  const record = deps.get(key);
   // Handlers check the kind first. If one doesn't, that fails the command and not the process.
   if (record === undefined) return undefined;
   if (record.kind !== kind || !('head' in record) || 'bytes' in record)
@@ -42,32 +42,32 @@ function recordAt(host: ReadHost, key: Buffer, kind: RowsKind): RowsRecord | und
   return record;
 }
 
-function rowsOf(host: ReadHost, record: RowsRecord | undefined): Ordered {
-  return openToRead(record?.body ?? emptyBody('stream'), false, host).members;
+function rowsOf(deps: ReadHandleDeps, record: RowsRecord | undefined): Ordered {
+  return openToRead(record?.body ?? emptyBody('stream'), false, deps).members;
 }
 
-function isLoaded(host: ReadHost, record: RowsRecord | undefined): boolean {
-  return record?.body.form !== 'paged' || host.holdsAll(record.body.generation);
+function isLoaded(deps: ReadHandleDeps, record: RowsRecord | undefined): boolean {
+  return record?.body.form !== 'paged' || deps.isFullyCached(record.body.generation);
 }
 
 class StreamEditor implements EditableStream {
   constructor(
-    private readonly host: EditHost,
+    private readonly deps: EditHandleDeps,
     private readonly key: Buffer,
     private readonly kind: RowsKind,
   ) {}
 
   get head(): Buffer | undefined {
-    const record = recordAt(this.host, this.key, this.kind);
-    return record && unpacked(record.head);
+    const record = recordAt(this.deps, this.key, this.kind);
+    return record && fromLatin1(record.head);
   }
 
   get rows(): Ordered {
-    return rowsOf(this.host, recordAt(this.host, this.key, this.kind));
+    return rowsOf(this.deps, recordAt(this.deps, this.key, this.kind));
   }
 
   get isLoaded(): boolean {
-    return isLoaded(this.host, recordAt(this.host, this.key, this.kind));
+    return isLoaded(this.deps, recordAt(this.deps, this.key, this.kind));
   }
 
   write(changes: readonly Change[], head?: Buffer): number {
@@ -75,8 +75,8 @@ class StreamEditor implements EditableStream {
   }
 
   touch(): void {
-    const record = recordAt(this.host, this.key, this.kind);
-    if (record !== undefined) this.host.put(this.key, record);
+    const record = recordAt(this.deps, this.key, this.kind);
+    if (record !== undefined) this.deps.put(this.key, record);
   }
 
   replace(rows: readonly Pair[], head: Buffer): void {
@@ -87,16 +87,20 @@ class StreamEditor implements EditableStream {
     if (from < to) this.edit((rows) => rows.deleteRange(from, to));
   }
 
-  private edit<Result>(change: (rows: EditableOrdered) => Result, newHead?: Buffer, isAnew = false): Result {
-    const record = recordAt(this.host, this.key, this.kind);
-    const head = newHead === undefined ? record?.head : packed(newHead);
+  private edit<Result>(
+    change: (rows: EditableOrdered) => Result,
+    newHead?: Buffer,
+    startEmpty = false,
+  ): Result {
+    const record = recordAt(this.deps, this.key, this.kind);
+    const head = newHead === undefined ? record?.head : toLatin1(newHead);
     invariant(head !== undefined, 'rows without a head');
-    const before = (isAnew ? undefined : record?.body) ?? emptyBody('stream');
-    const open = openToEdit(before, false, this.host);
+    const before = (startEmpty ? undefined : record?.body) ?? emptyBody('stream');
+    const open = openToEdit(before, false, this.deps);
     const result = change(open.members);
     const body = open.body(this.key);
     if (body !== record?.body || head !== record.head)
-      this.host.put(this.key, { kind: this.kind, head, body, expireAtMs: record?.expireAtMs });
+      this.deps.put(this.key, { kind: this.kind, head, body, expireAtMs: record?.expireAtMs });
     return result;
   }
 }
@@ -107,13 +111,13 @@ function changeRows(rows: EditableOrdered, changes: readonly Change[]): number {
   if (first === undefined) return 0;
   if (changes.length === 1) {
     const { key, value } = first;
-    return growth(first, value === undefined ? rows.delete(key) : rows.put(key, value));
+    return sizeDelta(first, value === undefined ? rows.delete(key) : rows.put(key, value));
   }
-  const ordered = lastOfEach(changes);
-  return rows.change(ordered).reduce((sum, before, i) => sum + growth(ordered[i]!, before), 0);
+  const ordered = sortKeepingLast(changes);
+  return rows.change(ordered).reduce((sum, before, i) => sum + sizeDelta(ordered[i]!, before), 0);
 }
 
-function growth({ key, value }: Change, before: Buffer | undefined): number {
+function sizeDelta({ key, value }: Change, before: Buffer | undefined): number {
   return rowBytes(key, value) - rowBytes(key, before);
 }
 
