@@ -21,6 +21,7 @@ import { withNewManagerTable } from '../pm/initial-metadata.js';
 import type { NodeAddress } from '../rpc/placement/topology-wire.js';
 import { rejectIfDirectoryLocked } from '../runtime/directory-lock.js';
 import { nodeFiles } from '../storage/node-files.js';
+import { plural } from '../util/plural.js';
 
 const NODE_DIRECTORY = 'node-1';
 const PM_DIRECTORY = 'pm-1';
@@ -35,7 +36,7 @@ export async function readRestoredTopology(directory: string): Promise<Topology>
   const topology = await readTopology(nodeFiles(source));
   if (topology?.nodes.length === 1) return topology;
   throw new Error(
-    `data-dir ${directory} belongs to a cluster of ${topology?.nodes.length ?? 0} nodes: run it with \`talus start\`, or restore a backup into an empty directory`,
+    `data-dir ${directory} belongs to a cluster of ${plural(topology?.nodes.length ?? 0, 'node')}: run it with \`talus start\`, or restore a backup into an empty directory`,
   );
 }
 

@@ -102,7 +102,7 @@ class BackupJob {
       if (result !== undefined) return result;
       await this.packs.discard();
       if (attempt === ATTEMPTS_MAX)
-        throw new Error('the slots of a table are being split or merged all the time');
+        throw new Error('backup failed: slots were split or merged during every attempt; try again later');
     }
   }
 
@@ -113,7 +113,9 @@ class BackupJob {
       const topology = selectTables(await source.topology(), tables);
       if (!hasPendingSplitOrMerge(topology)) return topology;
       if (env.monotonicMs() >= deadlineMs)
-        throw new Error('slots are being split or merged: talus operation list shows how far that is');
+        throw new Error(
+          'timed out waiting for slot splits or merges to finish: check their progress with `talus operation list`',
+        );
       await pause(env, POLL_INTERVAL_MS);
     }
   }
@@ -123,7 +125,9 @@ class BackupJob {
     this.slotsDone = 0;
     const previous = await readLatestManifest(store, note);
     if (previous !== undefined && previous.topology.clusterId !== topology.clusterId)
-      throw new Error(`there are backups of another cluster already, ${previous.topology.clusterId}`);
+      throw new Error(
+        `the backup location already contains backups of a different cluster (${previous.topology.clusterId})`,
+      );
     const hasSameLayout = previous !== undefined && slotLayout(previous.topology) === slotLayout(topology);
     const known = new Map(hasSameLayout ? previous.slots.map((slot) => [slot.groupId, slot]) : []);
     const groups = topology.tables.flatMap((table) => table.groups);
@@ -285,7 +289,7 @@ function selectTables(full: Topology, names: readonly string[]): Topology {
   const topology = { ...full, tables: userTables(full.tables) };
   if (names.length === 0) return topology;
   const missing = names.find((name) => !topology.tables.some((table) => table.name === name));
-  if (missing !== undefined) throw new Error(`there is no table ${JSON.stringify(missing)}`);
+  if (missing !== undefined) throw new Error(`table ${JSON.stringify(missing)} does not exist`);
   return { ...topology, tables: topology.tables.filter(({ name }) => names.includes(name)) };
 }
 

@@ -48,7 +48,7 @@ export class ClusterSource {
         lastLeader === undefined
           ? this.addresses
           : [lastLeader, ...this.addresses.filter((address) => address !== lastLeader)];
-      let error = new Error('there is no node to read from');
+      let error = new Error('no node is available to read from');
       for (const address of candidates) {
         try {
           const result = await read(this.clientFor(address));
@@ -77,10 +77,10 @@ export class ClusterSource {
 }
 
 function explainUnreachable(addresses: readonly string[], error: unknown): string {
-  if (addresses.length === 0) return 'no node of the cluster is up';
+  if (addresses.length === 0) return 'no node in the cluster is up';
   if ((error as { readonly code?: number }).code === status.UNAUTHENTICATED)
-    return 'the nodes want the cluster token: name its file with --cluster-token-file';
-  return `no node answers at ${addresses.join(', ')}: ${grpcErrorMessage(error)}`;
+    return 'the nodes require the cluster token: specify it with --cluster-token-file';
+  return `cannot reach any node at ${addresses.join(', ')}: ${grpcErrorMessage(error)}`;
 }
 
 export function peerAddress({ host, peerPort }: Pick<NodeInfo, 'host' | 'peerPort'>): string {

@@ -20,7 +20,7 @@ export class DirectoryStore implements BackupStore {
       await syncDirectory(dirname(path));
     } catch (error) {
       await rm(temporaryPath, { force: true }).catch(() => {});
-      throw new Error(`${path} could not be written: ${describeError(error as NodeJS.ErrnoException)}`);
+      throw new Error(`failed to write ${path}: ${describeError(error as NodeJS.ErrnoException)}`);
     }
   }
 

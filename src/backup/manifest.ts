@@ -144,7 +144,7 @@ async function readFirstValidManifest(
   for (const name of names) {
     const manifest = await readManifest(store, name);
     if (manifest !== undefined) return manifest;
-    note(`${name} in the backup is cut off or damaged: that run is passed over`);
+    note(`skipping backup manifest ${name}: it is truncated or corrupt`);
   }
   return undefined;
 }
@@ -152,11 +152,13 @@ async function readFirstValidManifest(
 /** Undefined when the manifest isn't complete, as when a copy of the backup was interrupted. */
 async function readManifest(store: BackupStore, name: string): Promise<Manifest | undefined> {
   const bytes = await store.get(name);
-  if (bytes === undefined) throw new Error(`${name} has gone from the backup`);
+  if (bytes === undefined) throw new Error(`backup manifest ${name} no longer exists`);
   const manifest = tryParseManifest(bytes.toString());
   if (manifest === undefined) return undefined;
   if (manifest.format !== 1)
-    throw new Error(`${name} is of format ${manifest.format}: a newer version of Talus wrote it`);
+    throw new Error(
+      `backup manifest ${name} has unsupported format ${manifest.format}: it was written by a newer version of Talus`,
+    );
   return manifest;
 }
 

@@ -13,7 +13,9 @@ export function openBackupStore(location: string, env: Env): BackupStore {
   if (!/^\w+:\/\//.test(location)) return new DirectoryStore(expandPath(location));
   const [, bucket, path = ''] = S3_URL.exec(location) ?? [];
   if (bucket === undefined)
-    throw new Error(`${JSON.stringify(location)} is neither a folder nor s3://bucket/path`);
+    throw new Error(
+      `${JSON.stringify(location)} is not a valid backup location, expected a directory or s3://bucket/path`,
+    );
   const directory = path.replace(/\/+$/, '');
   return new S3Store(
     {

@@ -82,7 +82,7 @@ export class PackWriter {
 
   private async checkMarker(): Promise<void> {
     if ((await this.store.get(this.markerName)) === undefined)
-      throw new Error('the backup stood still for a day, and another run has removed what it had written');
+      throw new Error('this backup stalled for more than a day, and another backup has deleted its data');
   }
 
   private uploadPack(): void {
@@ -125,9 +125,7 @@ export class PackReader {
     const contents = await this.open(pack);
     const extent = contents?.subarray(at, at + bytes);
     if (extent?.length !== bytes || crc32c(extent) !== checksum)
-      throw new Error(
-        `${pack} is ${contents === undefined ? 'missing in' : 'not what was written to'} the backup`,
-      );
+      throw new Error(`backup object ${pack} is ${contents === undefined ? 'missing' : 'corrupt'}`);
     return extent;
   }
 

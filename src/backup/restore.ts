@@ -109,7 +109,9 @@ export async function restore(request: RestoreRequest): Promise<Topology> {
 function planSlotRestore(slot: BackupSlot, toMs = Number.POSITIVE_INFINITY): SlotPlan {
   const state = slot.states.findLast(({ usableFromMs }) => usableFromMs <= toMs);
   if (state === undefined)
-    throw new Error(`the backup begins later, at ${new Date(slot.states[0]!.usableFromMs).toISOString()}`);
+    throw new Error(
+      `cannot restore to the requested time: the earliest restorable time is ${new Date(slot.states[0]!.usableFromMs).toISOString()}`,
+    );
   return { slot, state, snapshotIndex: decodeSnapshotMeta(state)?.appliedIndex ?? 0 };
 }
 

@@ -95,8 +95,8 @@ function expiryMs({ expiration }: AwsKeys): number {
 function keysFromEnvironment(): AwsKeys | undefined {
   const { AWS_ACCESS_KEY_ID: accessKeyId, AWS_SECRET_ACCESS_KEY: secretAccessKey } = process.env;
   if (!accessKeyId && !secretAccessKey) return undefined;
-  if (!accessKeyId) throw new Error('AWS_SECRET_ACCESS_KEY is set, and AWS_ACCESS_KEY_ID is not');
-  if (!secretAccessKey) throw new Error('AWS_ACCESS_KEY_ID is set, and AWS_SECRET_ACCESS_KEY is not');
+  if (!accessKeyId) throw new Error('AWS_SECRET_ACCESS_KEY is set, but AWS_ACCESS_KEY_ID is not');
+  if (!secretAccessKey) throw new Error('AWS_ACCESS_KEY_ID is set, but AWS_SECRET_ACCESS_KEY is not');
   return { accessKeyId, secretAccessKey, sessionToken: process.env.AWS_SESSION_TOKEN };
 }
 
@@ -168,7 +168,7 @@ async function fetchContainerKeys(url: URL, token: string | undefined): Promise<
   const response = await fetch(url, { signal, headers: token ? { authorization: token } : {} });
   const body = (response.ok ? await response.json() : {}) as Profile;
   if (!body.AccessKeyId || !body.SecretAccessKey)
-    throw new Error(`${url.origin} responded with status ${response.status} and no keys`);
+    throw new Error(`${url.origin} responded with status ${response.status} and no credentials`);
   return {
     accessKeyId: body.AccessKeyId,
     secretAccessKey: body.SecretAccessKey,
@@ -199,9 +199,8 @@ function isTransient(error: SdkError): boolean {
 }
 
 function describeSdkError(error: SdkError): string {
-  if (!isChainExhausted(error))
-    return `cannot load the credentials for s3://: ${error.name}: ${error.message}`;
+  if (!isChainExhausted(error)) return `failed to load S3 credentials: ${error.name}: ${error.message}`;
   const service = metadataService();
   const detail = service === undefined ? '' : ` (${service} returned none)`;
-  return `s3:// needs keys, and there are none: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE${detail}`;
+  return `no S3 credentials found: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE${detail}`;
 }

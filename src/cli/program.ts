@@ -25,7 +25,7 @@ import { registerStart } from './start/start.js';
 
 export function createProgram(): Command {
   const program = new Command('talus')
-    .description('Raft-first, Redis-compatible, persistent key-value cluster')
+    .description('A persistent, Redis-compatible key-value database, replicated with Raft')
     .version(packageVersion())
     // `node` and `pm` run a process, or take a subcommand: an option belongs to the last word before it.
     .enablePositionalOptions()
@@ -33,12 +33,15 @@ export function createProgram(): Command {
       'after',
       `
 Examples:
-  talus start                     a cluster of three nodes on this machine, to try it
-  talus init                      the first machine of a cluster; it shows what to type on the others
-  talus node --config node.yaml   one node; every option is also a key of the file and a variable (TALUS_PORT)
-  talus status --watch            nodes, tables and slots as they are now
-  talus top                       the busiest nodes, slots, commands and keys
-  talus node --help               all settings of a node`,
+  talus start                     run a local three-node cluster for development
+  talus init                      initialize a cluster and print the command for joining it
+  talus node --config node.yaml   run one node from a configuration file
+  talus status --watch            watch the status of nodes, tables and slots
+  talus top                       show the busiest nodes, slots, commands and keys
+  talus node --help               list all node settings
+
+Every node setting can be given as a flag (--port), in the configuration file (port),
+or as an environment variable (TALUS_PORT).`,
     );
 
   registerStart(program);

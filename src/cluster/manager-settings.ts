@@ -24,18 +24,18 @@ function tableSettings() {
       .min(1)
       .max(SLOTS_MAX)
       .default(1)
-      .describe('least slots of table default, when it is made'),
+      .describe('initial (and minimum) number of slots of the default table'),
     defaultTableReplicas: z
       .int()
       .min(1)
       .max(REPLICAS_MAX)
       .default(3)
-      .describe('replicas of table default; fewer until there are as many nodes'),
+      .describe('number of replicas of the default table; it has fewer until enough nodes have joined'),
     defaultTablePassword: z
       .string()
       .min(1)
       .optional()
-      .describe('password of table default')
+      .describe('password of the default table')
       .meta({ secret: true }),
   };
 }
@@ -47,7 +47,9 @@ function repairSettings({ replaceAfterSeconds }: ManagerDefaults) {
       .min(0)
       .max(31_536_000)
       .default(replaceAfterSeconds)
-      .describe('a node that is away for so long has its replicas made anew on others; 0: only by hand'),
+      .describe(
+        "rebuild a node's replicas on other nodes after it has been down for this many seconds; 0 disables automatic replacement",
+      ),
   };
 }
 
@@ -58,7 +60,7 @@ function splitSettings() {
       .min(0)
       .default(8 * GIB)
       .describe(
-        'a slot with more data than this is split, and merged again when it is small and quiet; 0: never',
+        'split a slot that grows beyond this size, and merge slots again when they are small and idle; 0 disables size-based splitting',
       )
       .meta({ unit: 'bytes' }),
     splitBusy: z
@@ -67,34 +69,41 @@ function splitSettings() {
       .max(100)
       .default(75)
       .describe(
-        'a slot is split that takes so many percent of its leader for half a minute, while another node has room; 0: never',
+        "split a slot that uses more than this percentage of its leader's event loop for 30 seconds, if another node has spare capacity; 0 disables this",
       ),
     splitOps: z
       .int()
       .min(0)
       .default(0)
-      .describe('a slot is split that runs more commands a second, over some minutes; 0: never'),
+      .describe(
+        'split a slot that serves more than this many commands per second, averaged over several minutes; 0 disables this',
+      ),
     splitSlotsMax: z
       .int()
       .min(1)
       .max(SLOTS_MAX)
       .default(1000)
-      .describe('slots that a table may get in this way'),
+      .describe('maximum number of slots that automatic splitting may give a table'),
   };
 }
 
 function leaderSettings() {
   return {
-    balanceLeaders: z.boolean().default(true).describe('keep leaders spread evenly over the nodes'),
+    balanceLeaders: z
+      .boolean()
+      .default(true)
+      .describe('keep slot leaders evenly distributed across the nodes'),
     preferredLeader: z
       .string()
       .min(1)
       .max(64)
       .optional()
-      .describe('name of a node that shall lead every slot it holds, instead of spreading leaders'),
+      .describe(
+        'name of a node that should lead every slot it has a replica of, instead of distributing leaders evenly',
+      ),
     adminTokenRequired: z
       .boolean()
       .default(false)
-      .describe('ask admin calls for the cluster token on loopback too'),
+      .describe('require the cluster token for admin calls even when listening on a loopback address'),
   };
 }

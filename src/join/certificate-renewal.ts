@@ -45,13 +45,7 @@ export async function renewCertificate(files: CertificateFiles, nowMs: number): 
 export function startCertificateRenewal(files: CertificateFiles, env: Env): () => void {
   if (files.tlsCaKeyFile === undefined) return () => {};
   const renew = async (): Promise<void> => void (await renewCertificate(files, env.wallMs()));
-  return pollFile(
-    env,
-    'the certificate could not be renewed',
-    files.tlsCertFile ?? '',
-    renew,
-    CHECK_INTERVAL_MS,
-  );
+  return pollFile(env, 'cannot renew the certificate', files.tlsCertFile ?? '', renew, CHECK_INTERVAL_MS);
 }
 
 async function replaceFile(path: string, text: string): Promise<void> {

@@ -39,7 +39,7 @@ export async function joinCluster(
       failures.push(`${address}: ${error instanceof Error ? error.message : String(error)}`);
     }
   }
-  throw new Error(`no machine of the cluster can be reached: ${failures.join('; ')}`);
+  throw new Error(`cannot reach any node of the cluster: ${failures.join('; ')}`);
 }
 
 /** The cluster's refusal of a ticket or a name. Other machines of it would answer the same. */
@@ -53,7 +53,7 @@ async function joinAt(
 ): Promise<JoinResult> {
   const probe = await fetchCertificates(address);
   const ca = probe.certificates.find((certificate) => caFingerprint(certificate).equals(fingerprint));
-  if (ca === undefined) throw new Error('it belongs to another cluster than the ticket');
+  if (ca === undefined) throw new Error('this node belongs to a different cluster than the join token');
   const client = new GrpcClient(joinService(), address, securityTrustingCa(ca));
   try {
     const request: JoinRequest = { host: probe.ownAddress, ...fields, secret };
@@ -97,7 +97,7 @@ function fetchCertificates(address: string): Promise<ServerProbe> {
   return new Promise((resolve, reject) => {
     const socket = connect({ host, port, rejectUnauthorized: false, ALPNProtocols: ['h2'] });
     const timer = setTimeout(
-      () => socket.destroy(new Error(`no answer within ${TIMEOUT_MS} ms`)),
+      () => socket.destroy(new Error(`connection timed out after ${TIMEOUT_MS} ms`)),
       TIMEOUT_MS,
     );
     socket.once('secureConnect', () => {
@@ -123,16 +123,16 @@ function readCertificateChain(socket: TLSSocket): readonly Buffer[] {
 function describeConnectError({ code, message }: NodeJS.ErrnoException): string {
   switch (code) {
     case 'ECONNREFUSED':
-      return 'nothing listens there: does Talus run on that machine, and is that its manager-port?';
+      return 'connection refused; check that Talus is running on that machine and that this is its manager-port';
     case 'ENOTFOUND':
     case 'EAI_AGAIN':
-      return "the name can't be resolved: use the address";
+      return 'cannot resolve the host name; use an IP address instead';
     case 'EHOSTUNREACH':
     case 'ENETUNREACH':
-      return 'there is no way to that address';
+      return 'no route to that address';
     default:
       return /wrong version number|ECONNRESET|socket hang up|disconnected/i.test(`${code} ${message}`)
-        ? 'it speaks no TLS, so no cluster of `talus init` is there'
+        ? 'the server does not use TLS, so it is not part of a cluster created by `talus init`'
         : message;
   }
 }

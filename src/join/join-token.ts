@@ -60,7 +60,9 @@ export function parseJoinToken(text: string): JoinToken {
     !isChecksumValid ||
     !addresses.every((address) => ADDRESS_PATTERN.test(address))
   )
-    throw new Error('that is no whole ticket: copy all of it, from `talus init` or `talus ticket`');
+    throw new Error(
+      'the join token is incomplete or malformed; copy all of it from the output of `talus init` or `talus ticket`',
+    );
   return {
     fingerprint: content.subarray(0, FINGERPRINT_BYTES),
     secret: content.subarray(FINGERPRINT_BYTES, FINGERPRINT_BYTES + SECRET_BYTES),
@@ -73,10 +75,10 @@ export function validateJoinSecret(secret: Buffer, caKey: string, nowMs: number)
   const expiry = secret.subarray(0, EXPIRY_BYTES);
   const mac = secret.subarray(EXPIRY_BYTES);
   if (secret.length !== SECRET_BYTES || !timingSafeEqual(mac, computeMac(expiry, caKey)))
-    return 'the ticket is not one of this cluster: make one with `talus ticket` on a machine that belongs to it';
+    return 'the join token is not valid for this cluster; create one with `talus ticket` on a node of the cluster';
   const expiresAtMs = expiry.readUInt32BE() * MINUTE_MS;
   if (nowMs < expiresAtMs) return undefined;
-  return `the ticket was valid until ${new Date(expiresAtMs).toISOString()}: make another with \`talus ticket\` on a machine of the cluster`;
+  return `the join token expired at ${new Date(expiresAtMs).toISOString()}; create a new one with \`talus ticket\` on a node of the cluster`;
 }
 
 function computeMac(expiry: Buffer, caKey: string): Buffer {

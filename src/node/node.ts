@@ -422,7 +422,10 @@ export class Node implements SessionDeps {
       },
       onDown: (reason) => {
         if (this.placementUp)
-          this.runtime.env.log.warn('placement manager lost; running on', { why: reason });
+          this.runtime.env.log.warn(
+            'lost connection to the placement manager; continuing with the last known topology',
+            { why: reason },
+          );
         this.placementUp = false;
       },
     });
@@ -453,10 +456,13 @@ export class Node implements SessionDeps {
   /** Starts a new placement manager here from `topology`, after the former one's metadata was lost or moved. Rejects unless the epoch is newer. */
   async initializeManager(topology: Topology): Promise<void> {
     const { clusterId, epoch } = topology;
-    if (clusterId !== this.clusterId) throw new Error(`the node belongs to cluster ${this.clusterId}`);
+    if (clusterId !== this.clusterId)
+      throw new Error(`the node belongs to a different cluster (${this.clusterId})`);
     if (epoch <= this.topologyView.epoch)
-      throw new Error(`the node knows epoch ${this.topologyView.epoch}, which is newer than ${epoch}`);
-    this.runtime.env.log.warn('the placement manager begins anew on this node', { epoch });
+      throw new Error(
+        `topology epoch ${epoch} is not newer than the node's epoch ${this.topologyView.epoch}`,
+      );
+    this.runtime.env.log.warn('initializing a new placement manager on this node', { epoch });
     await this.adopt(topology);
   }
 
@@ -477,7 +483,10 @@ export class Node implements SessionDeps {
     await this.writeWithRetry(TOPOLOGY_FILE, () => this.topologyFile.save(topology));
     if (this.closed) return;
     const { epoch } = this.topologyView;
-    invariant(topology.epoch > epoch, 'two topologies were adopted at once', { epoch, next: topology.epoch });
+    invariant(topology.epoch > epoch, 'two topologies were adopted concurrently', {
+      epoch,
+      next: topology.epoch,
+    });
     const view = new TopologyView(topology, this.topologyView);
     this.leaders.membersChanged(view.changedGroupIds, (id) => this.replicas.leadership(id));
     this.routing.adopt(view);

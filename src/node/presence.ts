@@ -59,7 +59,7 @@ export class Presence {
     const guard = await RollbackGuard.read(files, env);
     const isCopy = history.isUncleanCopy(previousBoot, await readBootFileId(config.dataDir));
     if (isCopy)
-      await guard.activate('the data directory is a copy of a node that was running or had crashed');
+      await guard.activate('the data directory was copied from a node that was running or had crashed');
     const boot = await incrementBootCounter(files, previousBoot, env.random);
     await history.recordBoot(boot, await readBootFileId(config.dataDir), isCopy);
     return new Presence(deps, boot, history, guard);

@@ -112,12 +112,13 @@ export async function runNode(
   logConfigWarnings(config, env);
   const fatal = (error: unknown): void => {
     // A write that waits for disk space throws this only when the process stops. Its data is in the binlog, or was not acknowledged.
-    if (error instanceof DiskFull) return env.log.warn('stopped before there was room on the disk', {});
+    if (error instanceof DiskFull)
+      return env.log.warn('shut down while a write was waiting for free disk space', {});
     // Everything acknowledged is on disk; to go on with a broken invariant could lose it.
     if (isCorruption(error)) markEngineSuspect(config.dataDir);
     directory.log.error('fatal', { why: error instanceof Error ? error.stack : String(error) });
     process.stderr.write(
-      `talus: ${config.name} stops: ${error instanceof Error ? error.message : String(error)}\n`,
+      `talus: ${config.name} is exiting after a fatal error: ${error instanceof Error ? error.message : String(error)}\n`,
     );
     process.exit(2);
   };
@@ -132,7 +133,7 @@ export async function runNode(
   }
   env.log.info('node started', { port: nodeProcess.ports.resp, clusterPort: nodeProcess.ports.cluster });
   await stopped;
-  env.log.info('node stops');
+  env.log.info('node is shutting down');
   await nodeProcess.stop();
   await directory.close();
 }
@@ -238,7 +239,7 @@ class NodeProcess {
     this.sessionDeps.node = this.node;
     this.manager = await this.startManager?.(await this.managerDeps(tls));
     this.http = await startNodeHttp(env, config.host, this.ports.http, this.node, stats);
-    env.log.info('ports open', this.ports);
+    env.log.info('listening on all ports', this.ports);
   }
 
   /** Stops the node: it reports that it is not ready, hands leaderships over, gives clients time to leave, and closes everything. */

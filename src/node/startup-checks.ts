@@ -19,7 +19,10 @@ export function namedPorts(config: NodeConfig): Readonly<Record<string, number>>
   const { resp, cluster, peer, http } = resolvePorts(config);
   return {
     ...{ 'the RESP port': resp, 'the cluster port': cluster, 'the peer port': peer, 'the HTTP port': http },
-    ...(manager && { "the manager's gRPC port": managerPort, "the manager's HTTP port": managerHttpPort }),
+    ...(manager && {
+      "the placement manager's gRPC port": managerPort,
+      "the placement manager's HTTP port": managerHttpPort,
+    }),
   };
 }
 
@@ -29,7 +32,7 @@ export async function requireFreePorts(config: NodeConfig): Promise<void> {
   for (const [name, port] of Object.entries(namedPorts(config))) {
     await requireFreePort(name, config.host, port);
     const other = names.get(port);
-    if (other !== undefined && port !== 0) throw new Error(`${other} and ${name} are both ${port}`);
+    if (other !== undefined && port !== 0) throw new Error(`${other} and ${name} are both set to ${port}`);
     names.set(port, name);
   }
 }

@@ -82,8 +82,7 @@ export class Catalog {
   requireState(): State {
     this.rejectIfMigrating();
     if (this.current !== undefined) return this.current;
-    const { unavailableReason: storeError = 'the metadata store has not been reached yet' } =
-      this.options.store;
+    const { unavailableReason: storeError = 'not connected to the metadata store yet' } = this.options.store;
     throw new PmError('UNAVAILABLE', this.corruption ?? storeError);
   }
 
@@ -112,7 +111,7 @@ export class Catalog {
       }
       throw new PmError(
         'UNAVAILABLE',
-        'nothing was changed: other changes of the metadata came first each time; try again',
+        'nothing was changed: the update repeatedly conflicted with concurrent metadata changes; try again',
       );
     });
   }
@@ -145,16 +144,22 @@ export class Catalog {
     if (fence === undefined)
       throw new PmError(
         'UNAVAILABLE',
-        `nothing was changed: ${store.unavailableReason ?? 'this PM does not lead'}`,
+        `nothing was changed: ${store.unavailableReason ?? 'this PM is not the leader'}`,
       );
     if (this.corruption !== undefined)
       throw new PmError('UNAVAILABLE', `nothing was changed: ${this.corruption}`);
     const state = this.current;
     // State that is left in memory from an earlier manager's slot must not be written into a new one.
     if (state === undefined || this.needsInitialState)
-      throw new PmError('UNAVAILABLE', 'nothing was changed: metadata not read yet');
+      throw new PmError(
+        'UNAVAILABLE',
+        'nothing was changed: PM has not loaded the cluster metadata yet; try again',
+      );
     if (!this.records.has(CLUSTER_KEY))
-      throw new PmError('UNAVAILABLE', `nothing was changed: the store has lost its record ${CLUSTER_KEY}`);
+      throw new PmError(
+        'UNAVAILABLE',
+        `nothing was changed: the record ${CLUSTER_KEY} is missing from the metadata store`,
+      );
     const change = decide(state);
     if (change === undefined) return state;
     const cluster: ClusterRecord = {
@@ -190,14 +195,17 @@ export class Catalog {
       if (!(error instanceof StoreError)) throw error;
       if (error.isRejection) rejection = error.message;
       else isUnknown = true;
-      this.options.env.log.warn('outcome of a metadata write unknown, reading back', { why: error.message });
+      this.options.env.log.warn(
+        'metadata write failed or timed out; reading the store to determine the outcome',
+        { why: error.message },
+      );
     }
     const committed = await this.readBack(after.cluster.commitId);
     // Only the last commit leaves its id. Once a later leader has committed, the store no longer shows whether this one came before.
     if (isUnknown && committed === undefined && (this.current?.cluster.epoch ?? 0) > after.cluster.epoch)
       throw new PmError(
         'UNAVAILABLE',
-        'outcome unknown, the change may have happened: another PM has written since',
+        'outcome unknown: the change may have been applied, but another PM has modified the metadata since',
       );
     if (committed === undefined && rejection !== undefined)
       throw new PmError('FAILED_PRECONDITION', `nothing was changed: ${rejection}`);
@@ -210,7 +218,10 @@ export class Catalog {
       await this.reload();
     } catch (error) {
       const reason = error instanceof Error ? error.message : String(error);
-      throw new PmError('UNAVAILABLE', `outcome unknown, the change may have happened or may yet: ${reason}`);
+      throw new PmError(
+        'UNAVAILABLE',
+        `outcome unknown: the change may have been applied, or may still be applied later: ${reason}`,
+      );
     }
     return this.current?.cluster.commitId === commitId ? this.current : undefined;
   }
@@ -274,7 +285,7 @@ export class Catalog {
     } catch (error) {
       if (!(error instanceof PmError)) throw error;
       if (error.message !== this.corruption)
-        this.options.env.log.error('the metadata is not read', { why: error.message });
+        this.options.env.log.error('failed to decode the cluster metadata', { why: error.message });
       this.corruption = error.message;
       return undefined;
     }
@@ -300,7 +311,7 @@ export function newId(env: Env): string {
 /** An id that is given out twice would mix the data of two nodes or two slots. */
 function checkIds(before: ClusterRecord, after: ClusterRecord): void {
   for (const name of ['nextNodeId', 'nextTableId', 'nextGroupId'] as const)
-    invariant(after[name] >= before[name], 'a counter of ids went back', {
+    invariant(after[name] >= before[name], 'id counter decreased', {
       name,
       before: before[name],
       after: after[name],

@@ -12,55 +12,63 @@ export const pmConfigSchema = z.object({
     .string()
     .min(1)
     .default('./data/pm-1')
-    .describe('folder for the pid file, the log and embedded metadata'),
+    .describe('directory for the pid file, the log and the embedded metadata store'),
   host: z
     .string()
-    .regex(HOST_PATTERN, 'a name or an address, without a port')
+    .regex(HOST_PATTERN, 'a host name or IP address, without a port')
     .default('127.0.0.1')
     .describe('address to listen on'),
-  port: port.default(9300).describe('gRPC port: admin and placement'),
+  port: port.default(9300).describe('gRPC port for the admin and placement APIs'),
   httpPort: port.optional().describe('port for /metrics, /healthz and /readyz (default port + 1)'),
   advertise: z
     .string()
     .regex(ADDRESS_PATTERN, 'host:port')
     .optional()
-    .describe('host:port where other PMs reach this one (default host:port)'),
+    .describe('host:port at which other PMs can reach this PM (default: the host and port settings)'),
   metadata: z
     .string()
     .regex(/^(embedded|etcds?:\/\/[^/\s]+(\/\S*)?)$/, '"embedded" or "etcd://host:port,host:port/prefix"')
     .default('embedded')
-    .describe('where metadata is kept: embedded, or etcd://host:port,.../prefix'),
-  etcdUsername: z.string().optional().describe('user name at etcd'),
-  etcdPassword: z.string().optional().describe('password at etcd').meta({ secret: true }),
+    .describe('metadata store: embedded, or etcd://host:port,.../prefix'),
+  etcdUsername: z.string().optional().describe('user name for etcd authentication'),
+  etcdPassword: z.string().optional().describe('password for etcd authentication').meta({ secret: true }),
   etcdPasswordFile: z.string().optional(),
   bootstrapNodes: z
     .int()
     .min(1)
     .max(1000)
     .default(3)
-    .describe('nodes to wait for before table default is made'),
+    .describe('number of nodes to wait for before creating the default table'),
   ...managerSettings({ replaceAfterSeconds: 0 }),
   clusterToken: z
     .string()
     .min(1)
     .optional()
-    .describe('the secret shared by all processes of the cluster')
+    .describe('secret shared by all processes in the cluster')
     .meta({ secret: true }),
   clusterTokenFile: z.string().optional(),
   tlsCertFile: z
     .string()
     .optional()
-    .describe('PEM certificate of this process; mutual TLS with the two below'),
-  tlsKeyFile: z.string().optional().describe('PEM key of this process'),
-  tlsCaFile: z.string().optional().describe("PEM certificate of the cluster's own authority"),
+    .describe(
+      'PEM certificate of this process; enables mutual TLS together with tls-key-file and tls-ca-file',
+    ),
+  tlsKeyFile: z.string().optional().describe('PEM private key of this process'),
+  tlsCaFile: z.string().optional().describe("PEM certificate of the cluster's certificate authority (CA)"),
   tlsCaKeyFile: z
     .string()
     .optional()
     .describe(
-      'PEM key of that authority: with it this process renews its certificate, and lets new machines join',
+      "PEM private key of the cluster's CA; allows this process to renew its own certificate and to admit new nodes",
     ),
-  logTo: z.enum(['file', 'stderr']).default('file').describe('<data-dir>/log, or standard error'),
-  logLevel: z.enum(['debug', 'info', 'warn', 'error']).default('info').describe('least level that is logged'),
+  logTo: z
+    .enum(['file', 'stderr'])
+    .default('file')
+    .describe('log destination: the file <data-dir>/log, or standard error'),
+  logLevel: z
+    .enum(['debug', 'info', 'warn', 'error'])
+    .default('info')
+    .describe('minimum severity of logged messages'),
 });
 
 export type PmConfig = z.output<typeof pmConfigSchema>;

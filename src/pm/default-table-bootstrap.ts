@@ -49,9 +49,10 @@ export class DefaultTableBootstrap {
   risks(state: State): readonly Risk[] {
     if (findTable(state, DEFAULT_TABLE_NAME) !== undefined) return [];
     const unmetCondition = this.unmetCondition(state);
-    const attempt = this.failure === undefined ? 'is being made' : `could not be made yet: ${this.failure}`;
-    const text = unmetCondition === undefined ? attempt : `is made when ${unmetCondition}`;
-    return [{ kind: 'no-table', text: `table default ${text}` }];
+    const attempt =
+      this.failure === undefined ? 'is being created' : `could not be created yet: ${this.failure}`;
+    const text = unmetCondition === undefined ? attempt : `will be created when ${unmetCondition}`;
+    return [{ kind: 'no-table', text: `the default table ${text}` }];
   }
 
   /** Sends the current notice to a node that has just connected. */
@@ -71,10 +72,14 @@ export class DefaultTableBootstrap {
     const { nodeRegistry, nodes } = this.options;
     const alive = state.nodes.filter(({ nodeId }) => nodeRegistry.isAlive(nodeId)).length;
     // Nodes that carry the manager have no setting `bootstrap-nodes` (built-in.ts).
-    const setting = state.tables.some(isManagerTable) ? 'those listed in pm' : 'bootstrap-nodes';
-    if (alive < nodes) return `enough nodes are here: ${alive} of ${nodes} (${setting})`;
+    const setting = state.tables.some(isManagerTable)
+      ? 'the nodes listed in the pm setting'
+      : 'bootstrap-nodes';
+    if (alive < nodes) return `enough nodes have joined: ${alive} of ${nodes} so far (see ${setting})`;
     const lacksReplicas = nodes > 1 && isMetadataUnderReplicated(state, nodeRegistry);
-    return lacksReplicas ? "the manager's metadata has been copied to the other nodes" : undefined;
+    return lacksReplicas
+      ? "the placement manager's metadata has been replicated to the other nodes"
+      : undefined;
   }
 
   private async tryCreate(state: State): Promise<void> {
@@ -85,7 +90,7 @@ export class DefaultTableBootstrap {
       await create({ ...table, name: DEFAULT_TABLE_NAME, mode: 'quorum' });
     } catch (error) {
       this.failure = error instanceof Error ? error.message : String(error);
-      env.log.warn('table default not created yet', { why: String(error) });
+      env.log.warn('failed to create the default table; will retry', { why: String(error) });
     } finally {
       this.isCreating = false;
     }

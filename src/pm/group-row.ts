@@ -53,7 +53,11 @@ function encodeMembers(members: readonly GroupMember[]): readonly number[] {
 }
 
 function decodeMembers(numbers: readonly number[]): readonly GroupMember[] {
-  invariant(numbers.length > 0 && numbers.length % 2 === 0, 'members come as pairs', { numbers });
+  invariant(
+    numbers.length > 0 && numbers.length % 2 === 0,
+    'members must be encoded as pairs of node id and incarnation',
+    { numbers },
+  );
   return Array.from({ length: numbers.length / 2 }, (_, at) => ({
     nodeId: numbers[2 * at]!,
     incarnation: numbers[2 * at + 1]!,

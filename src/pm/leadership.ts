@@ -36,15 +36,22 @@ export class Leadership {
     this.campaign = store.campaign(address, {
       onElected: (fence) => {
         // Revision 0 would ask for the key to be absent, and fence nothing.
-        invariant(fence.key === LEADER_KEY && fence.revision > 0, 'elected without a fence', { fence });
-        invariant(this.heldFence === undefined, 'elected while leading', { held: this.heldFence, fence });
-        env.log.info('this PM leads', { address });
+        invariant(
+          fence.key === LEADER_KEY && fence.revision > 0,
+          'elected PM leader without a valid fencing token',
+          { fence },
+        );
+        invariant(this.heldFence === undefined, 'elected PM leader while already the leader', {
+          held: this.heldFence,
+          fence,
+        });
+        env.log.info('became PM leader', { address });
         this.heldFence = fence;
         this.discoveredLeader = undefined;
         void this.initialize(fence);
       },
       onLost: (reason) => {
-        env.log.warn('this PM leads no more', { why: reason });
+        env.log.warn('lost PM leadership', { why: reason });
         this.heldFence = undefined;
         this.isInitialized = false;
         options.onChange();
@@ -96,7 +103,9 @@ export class Leadership {
   get unavailableReason(): string | undefined {
     const { unavailableReason } = this.options.store;
     if (unavailableReason !== undefined) return unavailableReason;
-    return this.isLeading || this.otherLeader !== undefined ? undefined : 'no placement manager (PM) leads';
+    return this.isLeading || this.otherLeader !== undefined
+      ? undefined
+      : 'no placement manager (PM) leader is elected';
   }
 
   /** Gives up leadership at once, so that the next PM need not wait for the lease to expire. */
@@ -114,7 +123,9 @@ export class Leadership {
       this.isInitialized = true;
       this.options.onChange();
     } catch (error) {
-      this.options.env.log.warn('metadata not read yet', { why: String(error) });
+      this.options.env.log.warn('failed to load the cluster metadata after the election', {
+        why: String(error),
+      });
       if (this.heldFence !== fence) return;
       this.timer = this.options.env.after(INITIALIZE_RETRY_MS, () => void this.initialize(fence));
     }

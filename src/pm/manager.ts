@@ -208,11 +208,14 @@ export class Manager {
     const unavailableReason = this.options.unavailableReason?.();
     const pmRisks: Risk[] = notice === undefined ? [] : [{ kind: 'other-cluster', text: notice }];
     if (unavailableReason !== undefined)
-      pmRisks.push({ kind: 'no-pm', text: `${unavailableReason}: data flows, but nothing can be changed` });
+      pmRisks.push({
+        kind: 'no-pm',
+        text: `${unavailableReason}; clients are still served, but the cluster's metadata (tables, users, replica placement) cannot be changed`,
+      });
     const state = this.state();
     const leader = this.options.otherLeader?.();
     if (leader !== undefined) {
-      const text = `this placement manager cannot reach the leading one at ${leader}, so the state of nodes and slots is unknown here`;
+      const text = `this placement manager (PM) cannot reach the PM leader at ${leader}, so it cannot report the state of nodes and slots`;
       return [...pmRisks, { kind: 'unreachable-pm', text }];
     }
     const health = new HealthView(this.nodeRegistry);
@@ -243,7 +246,7 @@ export class Manager {
     }
     const { name } = registration.address;
     const node = lookupRegisteredNode(await this.putNode(registration), registration);
-    invariant(node !== undefined, 'a node is missing after its registration', { name });
+    invariant(node !== undefined, 'node is missing from the metadata after registration', { name });
     this.options.env.log.info('node registered', { nodeId: node.nodeId, name });
     return this.identity(node.nodeId);
   }
@@ -256,7 +259,10 @@ export class Manager {
     const state = this.state();
     const { clusterId, nextNodeId } = state.cluster;
     if (!this.isLeading && from.clusterId === clusterId && (from.nodeId ?? 0) >= nextNodeId)
-      throw new PmError('UNAVAILABLE', `this PM does not lead, and has not heard of node ${from.nodeId} yet`);
+      throw new PmError(
+        'UNAVAILABLE',
+        `this PM is not the leader, and its copy of the metadata does not include node ${from.nodeId} yet`,
+      );
     return lookupRegisteredNode(state, from);
   }
 
@@ -269,7 +275,7 @@ export class Manager {
     this.findRegisteredNode({ registrationKey, nodeId: session.nodeId, clusterId });
     const { topology } = this;
     const { epoch } = this.state().cluster;
-    invariant(topology?.epoch === epoch, 'the topology is not that of the state', {
+    invariant(topology?.epoch === epoch, 'topology epoch does not match the metadata epoch', {
       epoch,
       topologyEpoch: topology?.epoch,
     });
@@ -303,7 +309,7 @@ export class Manager {
     const state = await this.catalog.commit((current) =>
       planSetReplicas(current, name, replicas, this.nodeRegistry),
     );
-    this.options.env.log.info('a table gets another number of replicas', { name, replicas });
+    this.options.env.log.info('table replica count changed', { name, replicas });
     return state;
   }
 
@@ -330,15 +336,16 @@ export class Manager {
     const group = requireSlot(this.state(), table, slot);
     const { groupId } = group;
     const leader = this.nodeRegistry.leaderOf(groupId);
-    if (!leader) throw new PmError('FAILED_PRECONDITION', `slot ${slot} of ${table} has no leader now`);
+    if (!leader)
+      throw new PmError('FAILED_PRECONDITION', `slot ${slot} of table ${table} currently has no leader`);
     if (leader.nodeId === toNodeId) return { fromNodeId: toNodeId };
     const role = this.nodeRegistry.replicaOf(toNodeId, groupId)?.role;
     if (!this.nodeRegistry.isAlive(toNodeId) || (role !== 'follower' && role !== 'candidate')) {
-      const reason = `node ${toNodeId} holds no voting replica of slot ${slot} of ${table}, or is not alive`;
+      const reason = `cannot transfer leadership: node ${toNodeId} is down or has no voting replica of slot ${slot} of table ${table}`;
       throw new PmError('FAILED_PRECONDITION', reason);
     }
     if (!desiredNodeIds(group).includes(toNodeId)) {
-      const reason = `node ${toNodeId} is about to lose its replica of slot ${slot} of ${table}`;
+      const reason = `cannot transfer leadership: the replica of slot ${slot} of table ${table} on node ${toNodeId} is being removed`;
       throw new PmError('FAILED_PRECONDITION', reason);
     }
     // The balancer must not move the leadership back at once.
@@ -352,7 +359,7 @@ export class Manager {
     this.closed = true;
     this.timer?.cancel();
     this.catalog.close();
-    this.nodeRegistry.endAllSessions('PM stops');
+    this.nodeRegistry.endAllSessions('PM is shutting down');
   }
 
   private async createChecked(desired: NewTable): Promise<State> {
@@ -381,7 +388,9 @@ export class Manager {
     // `talus pm move` has marked this store, so its topology is not the cluster's.
     const { move } = state.cluster;
     if (move !== undefined) {
-      this.options.env.log.warn('this PM decides nothing', { why: describeMigration(move) });
+      this.options.env.log.warn('this PM is inactive because of a metadata migration', {
+        why: describeMigration(move),
+      });
       return this.nodeRegistry.endAllSessions(describeMigration(move));
     }
     this.currentTopology = buildTopology(state);
@@ -410,7 +419,10 @@ export class Manager {
     const state = this.catalog.state;
     if (!state) return;
     for (const [nodeId, orders] of this.balancer.plan(state)) {
-      this.options.env.log.info('leaders to be spread', { fromNodeId: nodeId, groups: orders.length });
+      this.options.env.log.info('transferring leaders to rebalance the cluster', {
+        fromNodeId: nodeId,
+        groups: orders.length,
+      });
       this.nodeRegistry.sessionOf(nodeId)?.sendTransfers(orders);
     }
   }
@@ -430,10 +442,10 @@ export class Manager {
     while (this.nodeRegistry.leaderOf(groupId)?.nodeId !== nodeId) {
       if (env.monotonicMs() >= deadlineMs) {
         const leaderId = this.nodeRegistry.leaderOf(groupId)?.nodeId ?? 0;
-        const currentLeader = leaderId === 0 ? 'no node leads' : `node ${leaderId} leads`;
+        const currentLeader = leaderId === 0 ? 'the slot has no leader' : `the leader is node ${leaderId}`;
         throw new PmError(
           'DEADLINE_EXCEEDED',
-          `the order was sent, but after ${TRANSFER_WAIT_MS} ms ${currentLeader}`,
+          `the leadership transfer was requested but did not complete within ${TRANSFER_WAIT_MS} ms; ${currentLeader}`,
         );
       }
       await pause(env, TRANSFER_POLL_MS);

@@ -148,9 +148,13 @@ export function decodeState(records: readonly StoreRecord[]): State | undefined 
   if (clusterRecord === undefined) return undefined;
   const cluster = JSON.parse(clusterRecord.value) as ClusterRecord;
   const { version } = cluster;
-  invariant(version >= MODEL_VERSION && version <= VERSION_WITH_CHANGES, 'metadata of another version', {
-    found: version,
-  });
+  invariant(
+    version >= MODEL_VERSION && version <= VERSION_WITH_CHANGES,
+    'unsupported metadata format version',
+    {
+      found: version,
+    },
+  );
   // While `talus pm move` fills this store, the other records may be incomplete.
   if (cluster.move?.kind === 'awaited') return { ...emptyState(cluster.clusterId), cluster };
   const withPrefix = (prefix: string): readonly StoreRecord[] =>
@@ -259,14 +263,17 @@ export function applyChange(state: State, cluster: ClusterRecord, change: Change
 /** Runs before the table is written: once it is in the store, every manager would read it. */
 function checkTable({ tables }: State, table: TableInfo, dropTableId: number | undefined): void {
   const { tableId, name, slots, groups } = table;
-  invariant(dropTableId === undefined, 'one change puts a table and drops one', { tableId, dropTableId });
-  invariant(groups.length === slots, 'a table is to have another number of groups than of slots', {
+  invariant(dropTableId === undefined, 'a single change must not both write and drop a table', {
+    tableId,
+    dropTableId,
+  });
+  invariant(groups.length === slots, "a table's group count must equal its slot count", {
     name,
     slots,
     groups: groups.length,
   });
   const isUnique = tables.every((other) => (other.tableId === tableId) === (other.name === name));
-  invariant(isUnique, 'two tables are to share a name or an id', { tableId, name });
+  invariant(isUnique, 'two tables must not share a name or an id', { tableId, name });
 }
 
 function tablesPutBy({ putTable, putTables = [] }: Change): readonly TableInfo[] {
@@ -361,8 +368,9 @@ function withoutPassword({
 /** The group behind a table's name and a slot's number, as an operator types them. */
 export function requireSlot(state: State, tableName: string, slot: number): GroupInfo {
   const table = findTable(state, tableName);
-  if (table === undefined) throw new PmError('NOT_FOUND', `there is no table ${JSON.stringify(tableName)}`);
+  if (table === undefined)
+    throw new PmError('NOT_FOUND', `table ${JSON.stringify(tableName)} does not exist`);
   const group = table.groups[slot];
   if (group !== undefined) return group;
-  throw new PmError('INVALID_ARGUMENT', `slot: ${slot} is not one of 0 to ${table.slots - 1}`);
+  throw new PmError('INVALID_ARGUMENT', `slot: ${slot} is out of range, expected 0 to ${table.slots - 1}`);
 }

@@ -48,7 +48,7 @@ export class Passwords {
     if (desired.password !== undefined || !desired.dropOld) checkPassword(desired.password ?? '');
     const state = await this.put(name, (table) => this.hashesAfter(table, desired));
     const { dropOld, password } = desired;
-    this.log.info('password of a table changed', { name, isNew: password !== undefined, dropOld });
+    this.log.info('table password changed', { name, isNew: password !== undefined, dropOld });
     return state;
   }
 
@@ -60,7 +60,9 @@ export class Passwords {
       await this.trySetConfigured(password);
     } catch (error) {
       this.isConfiguredSet = false;
-      this.log.warn('the password of the configuration is not set yet', { why: String(error) });
+      this.log.warn('failed to apply the configured password to the default table; will retry', {
+        why: String(error),
+      });
     }
   }
 
@@ -70,10 +72,10 @@ export class Passwords {
     const { obeyedPasswordHash: applied } = cluster;
     if (table === undefined || (applied && (await this.hashing.verifyPassword(password, applied)))) return;
     const after = await this.hashesAfter(table, { password, dropOld: false });
-    invariant(after.passwordHash !== undefined, 'a password was set, and there is no hash');
+    invariant(after.passwordHash !== undefined, 'password hash is missing after setting a password');
     await this.put(DEFAULT_TABLE_NAME, async () => after, { obeyedPasswordHash: after.passwordHash });
     if (after.passwordHash !== table.passwordHash)
-      this.log.warn('table default has the password of the configuration from now on', {
+      this.log.warn('changed the password of the default table to the one in the configuration', {
         olderIsValid: after.olderPasswordHash !== undefined,
       });
   }
@@ -91,7 +93,7 @@ export class Passwords {
       if (table.tableId !== before.tableId || !hashesEqual(table, before))
         throw new PmError(
           'UNAVAILABLE',
-          `nothing was changed: the password of ${name} was changed at the same time`,
+          `nothing was changed: the password of table ${name} was changed concurrently; try again`,
         );
       if (hashesEqual(table, hashes) && cluster.obeyedPasswordHash === undefined) return undefined;
       const { passwordHash: _newest, olderPasswordHash: _older, ...rest } = table;
@@ -107,18 +109,18 @@ export class Passwords {
     if (keepsCurrentPassword)
       return { passwordHash, ...(olderPasswordHash && !dropOld && { olderPasswordHash }) };
     if (password === undefined)
-      throw new PmError('FAILED_PRECONDITION', `table ${table.name} has no password, so none can be dropped`);
+      throw new PmError('FAILED_PRECONDITION', `table ${table.name} has no password to drop`);
     const newest = await this.hashing.hashPassword(password);
     return { passwordHash: newest, ...(passwordHash && !dropOld && { olderPasswordHash: passwordHash }) };
   }
 }
 
 function requirePasswordTable(state: State, name: string): TableInfo {
-  rejectIfManagerTable(name, 'no client can use it, with a password or without');
+  rejectIfManagerTable(name, 'clients cannot access it, so it cannot have a password');
   const table = findTable(state, name);
-  if (table === undefined) throw new PmError('NOT_FOUND', `there is no table ${JSON.stringify(name)}`);
+  if (table === undefined) throw new PmError('NOT_FOUND', `table ${JSON.stringify(name)} does not exist`);
   if (table.name === DEFAULT_TABLE_NAME || databaseNumber(table) === undefined) return table;
-  const reason = `database ${name} belongs to the default user: change the password of table default`;
+  const reason = `database ${name} uses the default user's password; change the password of the default table instead`;
   throw new PmError('FAILED_PRECONDITION', reason);
 }
 

@@ -102,7 +102,7 @@ export class PlannerLoop {
   private handleError(planner: Planner, error: unknown): void {
     if (!(error instanceof InvariantError)) return this.noteFailure(planner, String(error));
     this.disabled.add(planner);
-    this.env.log.error('a planner is broken and plans no more', {
+    this.env.log.error('planner failed and was disabled', {
       waiting: planner.failureMessage,
       why: error.stack,
     });

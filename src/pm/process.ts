@@ -25,7 +25,7 @@ export async function startPm(config: PmConfig, notes: readonly string[] = []): 
   const { dataDir, host, port, logTo, logLevel } = config;
   // These checks run before the data folder is opened.
   await rejectIfDirectoryLocked(dataDir);
-  requireSafeListen(security, host, 'the gRPC port of PM');
+  requireSafeListen(security, host, "PM's gRPC port");
   await requireFreePort('the gRPC port', host, port);
   await requireFreePort('the HTTP port', host, config.httpPort ?? (port === 0 ? 0 : port + 1));
   const directory = await openProcessDirectory({ dataDir, logTo, logLevel, process: 'pm' });
@@ -70,7 +70,7 @@ async function startInDirectory(
   return {
     ...pm,
     close: async () => {
-      env.log.info('PM stops');
+      env.log.info('PM is shutting down');
       stopCertificateRenewal();
       stopWatchingSecrets();
       await pm.close();

@@ -17,6 +17,7 @@ import { openProcessDirectory } from '../runtime/process.js';
 import { systemEnv } from '../runtime/system-env.js';
 import { invariant } from '../util/assert.js';
 import { hashPassword } from '../util/password.js';
+import { plural } from '../util/plural.js';
 import { newId } from './catalog.js';
 import type { PmConfig } from './config.js';
 import {
@@ -62,7 +63,7 @@ export async function recoverMetadata(config: PmConfig, request: RecoverRequest)
       await store.close();
     }
     const { clusterId, epoch } = state.cluster;
-    env.log.info('metadata founded anew from the nodes', { clusterId, epoch });
+    env.log.info('rebuilt metadata from node topologies', { clusterId, epoch });
     return state;
   } finally {
     await directory.close();
@@ -83,7 +84,8 @@ export async function recoverMetadataInNodes(
   // A reinstalled machine has the name of the node that it replaced, so only silent nodes count as lost.
   const candidates = reachable.filter(({ managerPort }) => managerPort !== undefined);
   const node = candidates.find((candidate) => !isListedIn(request.without, candidate)) ?? candidates[0];
-  if (node === undefined) throw new Error('no node that is left carries the manager (manager: true)');
+  if (node === undefined)
+    throw new Error('none of the surviving nodes runs the built-in placement manager (manager: true)');
   const next = withNewManagerTable(topology, node.nodeId);
   await bootstrapManagerAt(peerAddress(node), next, security, env).catch((error: unknown) => {
     throw new Error(`${node.name}: ${grpcErrorMessage(error)}`);
@@ -110,7 +112,7 @@ async function rejectIfPmHasLeader(
       leaderSinceMs = leaderExists ? (leaderSinceMs ?? nowMs) : undefined;
       if (leaderSinceMs !== undefined) leaderlessSinceMs = nowMs;
       if (leaderSinceMs !== undefined && nowMs - leaderSinceMs >= LEADER_STEP_DOWN_MS)
-        throw new Error('the placement manager leads: nothing is to be recovered');
+        throw new Error('the placement manager has a leader, so its metadata does not need recovery');
       await pause(env, POLL_MS);
     }
   } finally {
@@ -148,13 +150,15 @@ async function collectTopologies(
     if (topologies.size === 0) {
       const [[address, reason] = ['', '']] = failures;
       throw new Error(
-        `no node answers: ${address}: ${reason} (expected a node's peer-port, 9421 for the first)`,
+        `no node responded: ${address}: ${reason} (--from-nodes expects a node's peer port, such as 9421 for the first node)`,
       );
     }
     const newest = newestTopology([...topologies.values()]);
     const foreign = [...topologies.values()].find(({ clusterId }) => clusterId !== newest.clusterId);
     if (foreign !== undefined)
-      throw new Error(`the nodes belong to two clusters, ${newest.clusterId} and ${foreign.clusterId}`);
+      throw new Error(
+        `the nodes belong to two different clusters, ${newest.clusterId} and ${foreign.clusterId}`,
+      );
     const unresponsive = latestAtEachAddress(newest.nodes).filter(
       (node) => !topologies.has(peerAddress(node)),
     );
@@ -178,8 +182,8 @@ function rejectIfNodesMissing(
   const { nodeId, name } = missing;
   const reason = failures.get(peerAddress(missing));
   throw new Error(
-    `node ${nodeId} (${name}) at ${peerAddress(missing)} doesn't answer (${reason}) and may know of newer tables: ` +
-      `start it, or give it up with --without ${name} if it is lost for good`,
+    `node ${nodeId} (${name}) at ${peerAddress(missing)} did not respond (${reason}) and may have newer metadata; ` +
+      `start it, or pass --without ${name} if it is permanently lost`,
   );
 }
 
@@ -196,18 +200,23 @@ export async function writeMetadata(store: MetadataStore, state: State): Promise
   const existing = await store.list(METADATA_PREFIX);
   const before = decodeState(existing.records);
   if (before?.cluster.move !== undefined)
-    throw new Error('talus pm move has used this store: name an empty data-dir, or another prefix in etcd');
+    throw new Error(
+      'this metadata store was used by talus pm move; specify an empty data-dir or a different etcd prefix',
+    );
   if (before !== undefined && before.nodes.length + before.tables.length > 0) {
     const { clusterId } = before.cluster;
     throw new Error(
-      `there is metadata of cluster ${clusterId} already, with ${before.nodes.length} nodes: start PM with it`,
+      `this store already contains the metadata of cluster ${clusterId} (${plural(before.nodes.length, 'node')}); start PM on it instead of recovering`,
     );
   }
   const [cluster, ...otherWrites] = encodeState(state);
-  invariant(cluster?.key === CLUSTER_KEY, 'the record that makes the others count is not written last');
+  invariant(
+    cluster?.key === CLUSTER_KEY,
+    'the cluster record must be the first encoded record, so that it can be written last',
+  );
   for (const record of otherWrites) await store.txn([], [record]);
   const revision = existing.records.find(({ key }) => key === CLUSTER_KEY)?.revision ?? 0;
   const result = await store.txn([{ key: CLUSTER_KEY, revision }], [cluster]);
   if (result.kind === 'conflict')
-    throw new Error('a PM has just written metadata here: stop it, and try again');
+    throw new Error('a running PM has just written metadata to this store; stop that PM and try again');
 }

@@ -60,7 +60,7 @@ export function toCandidates(nodes: readonly PlacementNode[]): readonly Candidat
 /** The initial voters of each slot, in the order in which they campaign. */
 export function planPlacement(request: PlacementRequest): readonly (readonly number[])[] {
   const machineCount = countMachines(request.nodes);
-  invariant(request.replicas <= machineCount, 'more replicas than machines', {
+  invariant(request.replicas <= machineCount, 'replica count exceeds the number of machines', {
     replicas: request.replicas,
     places: machineCount,
   });

@@ -96,7 +96,7 @@ export async function startPmServer(config: ServerSettings, deps: PmDeps): Promi
   // A second server on the same port, for new machines that have no certificate yet (services/joins.ts).
   const joinServer = config.tlsCaKeyFile === undefined ? undefined : new Server();
   const { host } = config;
-  const portName = 'the gRPC port of PM';
+  const portName = "PM's gRPC port";
   const listener = await listenGrpc(server, {
     host,
     port: config.port,
@@ -178,7 +178,7 @@ function createManagerAndLeadership(
     initialize: () => manager.initialize(),
     onChange: () => {
       const other = leadership.otherLeader;
-      if (other !== undefined) manager.nodeRegistry.endAllSessions(`the PM at ${other} leads`);
+      if (other !== undefined) manager.nodeRegistry.endAllSessions(`the PM leader is now at ${other}`);
     },
   });
   refs.leadership = leadership;
@@ -296,7 +296,7 @@ async function stop(
   health.drain();
   await leadership
     .resign()
-    .catch((error: unknown) => deps.env.log.warn('could not resign', { why: String(error) }));
+    .catch((error: unknown) => deps.env.log.warn('failed to resign PM leadership', { why: String(error) }));
   manager.close();
   await stopGrpcServer(server, deps.env);
   await listener.close();
@@ -320,6 +320,6 @@ function portError(address: string, error: unknown): Error {
   const message = error instanceof Error ? error.message : String(error);
   const reason = message.includes('EADDRINUSE')
     ? 'is in use by another process'
-    : `cannot be listened on: ${message}`;
+    : `could not be opened for listening: ${message}`;
   return new Error(`${address} ${reason}`);
 }

@@ -63,13 +63,16 @@ export class StaleMetadataGuard {
     const deadlineMs = this.env.monotonicMs() + LOAD_WAIT_MS;
     while (!this.hasNodeReports) {
       if (this.isLoading && this.env.monotonicMs() >= deadlineMs)
-        throw new PmError('UNAVAILABLE', 'nothing was changed: metadata not read yet');
+        throw new PmError(
+          'UNAVAILABLE',
+          'nothing was changed: PM has not loaded the cluster metadata yet; try again',
+        );
       await pause(this.env, POLL_MS);
     }
     const seenEpoch = this.nodeRegistry.maxReportedEpoch();
     const { epoch } = this.catalog.requireState().cluster;
     if (seenEpoch <= epoch) return;
-    const reason = `nodes have seen epoch ${seenEpoch}, the metadata store is at ${epoch}: it was restored from an older copy`;
+    const reason = `the metadata store is at epoch ${epoch}, but nodes have already seen epoch ${seenEpoch}: the store was restored from an outdated backup`;
     throw new PmError('FAILED_PRECONDITION', reason);
   }
 }

@@ -21,6 +21,7 @@
 import { applyTableChange, diffTable, type TableChange } from '../cluster/table-change.js';
 import type { Position, TableInfo } from '../cluster/topology.js';
 import { invariant } from '../util/assert.js';
+import { plural } from '../util/plural.js';
 import { PmError } from './errors.js';
 import { decodeGroupRow, encodeGroupRow, type GroupRow } from './group-row.js';
 import type { StoreRecord, StoreWrite } from './store.js';
@@ -70,7 +71,7 @@ export function isChunked({ groups }: TableInfo): boolean {
 /** The writes that replace the stored table. `supportsDeltas`: all PMs of the cluster can read change records. */
 export function tableWrites(table: TableInfo, stored: StoredTables, supportsDeltas: boolean): TableWrites {
   const { tableId, name, slots, groups } = table;
-  invariant(groups.length === slots, 'a table has another number of groups than of slots', {
+  invariant(groups.length === slots, "a table's group count must equal its slot count", {
     name,
     slots,
     groups: groups.length,
@@ -130,7 +131,7 @@ function readLayers(tableId: number, stored: StoredTables): readonly Layer[] {
   if (mainRecord === undefined) return [];
   const table = decodeMainRecord(mainRecord, []);
   const requireRecord = (key: string): StoreRecord =>
-    stored.records.get(key) ?? throwCorruptTable(table, `its record ${key} is missing`);
+    stored.records.get(key) ?? throwCorruptTable(table, `record ${key} is missing`);
   // The number of slots says which parts count: the build of commit 859279b left obsolete parts in the store.
   const chunks = table.groups.length > 0 ? [] : chunkKeys(table).map(requireRecord);
   const layers = [baseLayer(mainRecord, chunks)];
@@ -180,13 +181,14 @@ function memoizeDecoder<Input, T>(
 function checkSlotCount(table: TableInfo): TableInfo {
   const { slots, groups } = table;
   if (groups.length < slots)
-    throwCorruptTable(table, `its records hold ${groups.length} of its ${slots} slots`);
+    throwCorruptTable(table, `its records contain only ${groups.length} of its ${plural(slots, 'slot')}`);
   return groups.length === slots ? table : { ...table, groups: groups.slice(0, slots) };
 }
 
 function throwCorruptTable({ name }: TableInfo, reason: string): never {
-  const remedy = 'restore the store, or make the metadata anew in an empty one (talus pm recover)';
-  throw new PmError('DATA_LOSS', `the metadata of table ${name} is damaged, as ${reason}: ${remedy}`);
+  const remedy =
+    'restore the metadata store from a backup, or rebuild the metadata in an empty store with talus pm recover';
+  throw new PmError('DATA_LOSS', `the metadata of table ${name} is corrupt (${reason}); ${remedy}`);
 }
 
 function encodeChange(change: TableChange): string {

@@ -12,6 +12,7 @@ import {
   type TableInfo,
 } from '../cluster/topology.js';
 import { invariant } from '../util/assert.js';
+import { plural } from '../util/plural.js';
 import { PmError } from './errors.js';
 import type { GroupLeadership } from './leader-balance-plan.js';
 import {
@@ -70,12 +71,16 @@ export function planCreateTable(
 ): Change {
   rejectIfTableExists(state, desired);
   if (desired.name !== DEFAULT_TABLE_NAME && state.users.some(({ name }) => name === desired.name)) {
-    const reason = `${desired.name} is the name of a user (ACL): a table's name is that of its owner`;
+    const reason = `cannot create table ${desired.name}: an ACL user has that name, and a table's name is also the user name of its owner`;
     throw new PmError('ALREADY_EXISTS', reason);
   }
   const { replicas: wanted = REPLICAS_DEFAULT } = desired;
   const { nodes, replicaCount } = placementCandidates(wanted, state, nodeRegistry);
-  if (replicaCount < 1) throw new PmError('FAILED_PRECONDITION', 'no node is alive to hold a table');
+  if (replicaCount < 1)
+    throw new PmError(
+      'FAILED_PRECONDITION',
+      'cannot create the table: no node is available to hold its replicas',
+    );
   if (desired.by === 'range') requireSplitSupport(state);
   const slots = desired.by === 'range' ? 1 : (desired.slots ?? SLOTS_DEFAULT);
   const isDefault = desired.name === DEFAULT_TABLE_NAME;
@@ -96,8 +101,8 @@ export function planCreateTable(
 export function rejectIfTableExists(state: State, { name, mode }: Pick<NewTable, 'name' | 'mode'>): void {
   const table = findTable(state, name);
   if (!table) return;
-  const modeHint = table.mode === mode ? '' : `, in ${table.mode} mode: a table keeps its mode for life`;
-  throw new PmError('ALREADY_EXISTS', `there is a table ${JSON.stringify(name)} already${modeHint}`);
+  const modeHint = table.mode === mode ? '' : ` in ${table.mode} mode, and a table's mode cannot be changed`;
+  throw new PmError('ALREADY_EXISTS', `table ${JSON.stringify(name)} already exists${modeHint}`);
 }
 
 /** Ids below `DATABASES_MAX` belong to numbered databases. */
@@ -123,7 +128,7 @@ export function planTableOnNodes(
   const rank = (nodeId: number): number => (!view.isAlive(nodeId) ? 2 : view.preferred.has(nodeId) ? 0 : 1);
   const firstGroupId = state.cluster.nextGroupId;
   const isFresh = allGroups(state).every(({ groupId }) => groupId < firstGroupId);
-  invariant(isFresh, "a group's id is to be given twice", { firstGroupId });
+  invariant(isFresh, 'group id is already in use', { firstGroupId });
   const groups = sets.map((set, slot): GroupInfo => {
     const birthNodeIds = [...set].sort((a, b) => rank(a) - rank(b));
     return { groupId: firstGroupId + slot, birthNodeIds };
@@ -159,7 +164,7 @@ export function planSetReplicas(
   nodeRegistry: NodeRegistryView,
 ): Change | undefined {
   const table = findTable(state, name);
-  if (!table) throw new PmError('NOT_FOUND', `there is no table ${JSON.stringify(name)}`);
+  if (!table) throw new PmError('NOT_FOUND', `table ${JSON.stringify(name)} does not exist`);
   const nodes = state.nodes.map((node) => ({ ...node, alive: acceptsReplicas(node, nodeRegistry) }));
   const machines = countMachines(nodes.filter(({ alive }) => alive));
   // Existing copies are kept even if their nodes are down.
@@ -174,8 +179,8 @@ export function planSetReplicas(
   const tableGroups = new Set(table.groups);
   rejectIfQuorumLost(state, nodeRegistry, (group) => tableGroups.has(group));
   if (replicas > machines && lengths.some((length) => length < replicas)) {
-    const reason = `some slots of ${name} lack copies, and only ${machines} machines are there to take them`;
-    throw new PmError('FAILED_PRECONDITION', `${reason}: start another node first`);
+    const reason = `some slots of table ${name} need more replicas, but the cluster has only ${plural(machines, 'available machine')}`;
+    throw new PmError('FAILED_PRECONDITION', `${reason}; start another node first`);
   }
   const others = state.tables.filter((other) => other !== table);
   const replicaCounts = replicasByNode(others.flatMap(({ groups }) => groups));
@@ -194,11 +199,11 @@ export function planSetReplicas(
 
 export function planDropTable(state: State, name: string): Change {
   if (name === DEFAULT_TABLE_NAME) {
-    throw new PmError('FAILED_PRECONDITION', 'table default cannot be dropped; FLUSHDB empties it');
+    throw new PmError('FAILED_PRECONDITION', 'the default table cannot be dropped; use FLUSHDB to empty it');
   }
   rejectIfManagerTable(name, 'it cannot be dropped');
   const table = findTable(state, name);
-  if (!table) throw new PmError('NOT_FOUND', `there is no table ${JSON.stringify(name)}`);
+  if (!table) throw new PmError('NOT_FOUND', `table ${JSON.stringify(name)} does not exist`);
   const dropped = [...(state.cluster.droppedTableIds ?? []), table.tableId];
   // A later table of the same name must not inherit these users' rights.
   const users = state.users.map((user) =>
@@ -215,16 +220,16 @@ export function planDropTable(state: State, name: string): Change {
 
 /** The group with these nodes desired: members that stay keep their incarnation, new ones get the next. */
 export function withMembers(group: GroupInfo, nodeIds: readonly number[]): GroupInfo {
-  invariant(new Set(nodeIds).size === nodeIds.length, 'a node is to hold a slot twice', {
+  invariant(new Set(nodeIds).size === nodeIds.length, 'a node must not hold two replicas of the same slot', {
     groupId: group.groupId,
     nodeIds,
   });
-  invariant(nodeIds.length > 0, 'a slot is to have no member', { groupId: group.groupId });
+  invariant(nodeIds.length > 0, 'a slot must have at least one member', { groupId: group.groupId });
   const before = new Map(desiredMembers(group).map((member) => [member.nodeId, member]));
   let next = group.nextIncarnation ?? 1;
   const members = nodeIds.map((nodeId): GroupMember => before.get(nodeId) ?? { nodeId, incarnation: next++ });
   if (next > INCARNATION_MAX) {
-    const reason = `group ${group.groupId} has had ${INCARNATION_MAX} members, as many as there are ids`;
+    const reason = `Raft group ${group.groupId} cannot add another member: it has used all ${INCARNATION_MAX} member ids`;
     throw new PmError('FAILED_PRECONDITION', reason);
   }
   return { ...group, members, nextIncarnation: next };
@@ -240,7 +245,8 @@ export function withMembers(group: GroupInfo, nodeIds: readonly number[]): Group
 export function planCreateDatabase(state: State, number: number, view: PlacementView): Change | undefined {
   if (findDatabaseTable(state.tables, number) !== undefined) return undefined;
   const defaultTable = findTable(state, DEFAULT_TABLE_NAME);
-  if (defaultTable === undefined) throw new PmError('UNAVAILABLE', 'table default has not been made yet');
+  if (defaultTable === undefined)
+    throw new PmError('UNAVAILABLE', 'the default table has not been created yet');
   const { mode, passwordHash } = defaultTable;
   // Nodes clear the data of every dropped table id, so such an id is never used again.
   const wasDropped = state.cluster.droppedTableIds?.includes(number) === true;
@@ -250,7 +256,7 @@ export function planCreateDatabase(state: State, number: number, view: Placement
   const { nodes, replicaCount } = placementCandidates(wanted, state, view);
   if (replicaCount * 2 <= defaultTable.replicas) {
     const alive = countMachines(state.nodes.filter((node) => acceptsReplicas(node, view)));
-    const reason = `${alive} nodes are alive, and a slot of ${defaultTable.replicas} replicas needs more than half of them`;
+    const reason = `cannot create the database: it needs a majority of its ${plural(defaultTable.replicas, 'replica')} on live nodes, but the cluster has only ${plural(alive, 'available machine')}`;
     throw new PmError('UNAVAILABLE', reason);
   }
   const table = {

@@ -43,7 +43,7 @@ export class Users {
     await this.catalog.commit(({ users }) => {
       const others = users.filter((user) => user.name !== name);
       if (others.length < users.length) return { users: others };
-      throw new PmError('NOT_FOUND', `there is no user ${JSON.stringify(name)} of ACL SETUSER`);
+      throw new PmError('NOT_FOUND', `ACL user ${JSON.stringify(name)} does not exist`);
     });
     this.log.info('user changed', { name, what: 'removed' });
   }
@@ -63,13 +63,16 @@ function planUserChange(state: State, { name, before, after }: UserChange): Chan
 function validateUsers(state: State, name: string, users: readonly UserInfo[]): void {
   const { featureLevel = 0 } = buildTopology(state);
   if (featureLevel < USERS_LEVEL)
-    throw preconditionError('users need all nodes to be upgraded: some run an older version');
+    throw preconditionError(
+      'ACL users are not available until all nodes have been upgraded; some nodes run an older version',
+    );
   if (name !== DEFAULT_TABLE_NAME && findTable(state, name) !== undefined)
-    throw preconditionError(`${name} is the owner of the table of that name`);
-  if (users.length > USERS_MAX) throw preconditionError(`there are ${USERS_MAX} users already`);
+    throw preconditionError(`the user name ${name} is reserved for the owner of table ${name}`);
+  if (users.length > USERS_MAX)
+    throw preconditionError(`the limit of ${USERS_MAX} ACL users has been reached`);
   const bytes = users.reduce((sum, { rules }) => sum + Buffer.byteLength(rules), 0);
   if (bytes > RULES_BYTES_MAX)
-    throw preconditionError(`the rules of all users would take more than ${RULES_BYTES_MAX} bytes`);
+    throw preconditionError(`the ACL rules of all users would exceed the limit of ${RULES_BYTES_MAX} bytes`);
 }
 
 function preconditionError(reason: string): PmError {

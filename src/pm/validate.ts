@@ -26,15 +26,17 @@ const PASSWORD_BYTES_MAX = 512;
 
 export function checkNewTable(desired: NewTable): void {
   if (!TABLE_NAME.test(desired.name) || /^\d+$/.test(desired.name)) {
-    const expected = '1 to 64 of a-z, 0-9, _ and -, first a letter or a digit, not digits alone';
+    const expected =
+      '1 to 64 characters from a-z, 0-9, _ and -, starting with a letter or digit, and not only digits';
     throw invalidArgument('name', desired.name, expected);
   }
   if (desired.slots !== undefined && !isWithin(desired.slots, 1, HASH_SLOTS)) {
     throw invalidArgument('slots', desired.slots, `an integer from 1 to ${HASH_SLOTS}`);
   }
   if (desired.by === 'range' && (desired.slots ?? 1) > 1) {
-    const reason = 'a table by range begins with one slot: where to split it is known once it has keys';
-    throw new PmError('INVALID_ARGUMENT', `slots: ${desired.slots} is not valid, ${reason}`);
+    const reason =
+      'a range-partitioned table starts with one slot, because split keys can only be chosen once it has data';
+    throw new PmError('INVALID_ARGUMENT', `slots: ${desired.slots} is not valid; ${reason}`);
   }
   if (desired.replicas !== undefined) checkReplicas(desired.replicas);
   if (desired.password !== undefined) checkPassword(desired.password);
@@ -43,16 +45,13 @@ export function checkNewTable(desired: NewTable): void {
 /** Refuses what must not be done to the manager's own table. Operators may look at it, move it, and set its number of copies. */
 export function rejectIfManagerTable(name: string, explanation: string): void {
   if (isManagerTable({ name }))
-    throw new PmError(
-      'FAILED_PRECONDITION',
-      `table ${name} holds the cluster's own metadata: ${explanation}`,
-    );
+    throw new PmError('FAILED_PRECONDITION', `table ${name} stores the cluster's metadata; ${explanation}`);
 }
 
 export function checkPassword(password: string): void {
-  if (password === '') throw new PmError('INVALID_ARGUMENT', 'password: empty');
+  if (password === '') throw new PmError('INVALID_ARGUMENT', 'password: must not be empty');
   if (Buffer.byteLength(password) > PASSWORD_BYTES_MAX)
-    throw new PmError('INVALID_ARGUMENT', `password: longer than ${PASSWORD_BYTES_MAX} bytes`);
+    throw new PmError('INVALID_ARGUMENT', `password: must not be longer than ${PASSWORD_BYTES_MAX} bytes`);
 }
 
 export function checkDatabase(number: number): void {
@@ -65,7 +64,7 @@ export function checkReplicas(replicas: number): void {
   throw invalidArgument(
     'replicas',
     replicas,
-    '1, 3, 5 or 7 (an even number survives no more failures than the odd one below it)',
+    '1, 3, 5 or 7 (an even number of replicas tolerates no more failures than the odd number below it)',
   );
 }
 
@@ -82,7 +81,7 @@ export function checkNode(node: Omit<NodeInfo, 'nodeId'>, registrationKey: strin
     // A listener that is switched off has port 0. The peer port can't be switched off.
     const min = field === 'peerPort' ? 1 : 0;
     if (!isWithin(node[field], min, 65535))
-      throw invalidArgument(`address.${field}`, node[field], `a port, ${min} to 65535`);
+      throw invalidArgument(`address.${field}`, node[field], `a port from ${min} to 65535`);
   }
   if (node.zone.length > 64) throw invalidArgument('address.zone', node.zone, 'at most 64 characters');
   const { machine = '' } = node;

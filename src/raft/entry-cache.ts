@@ -52,11 +52,15 @@ export class EntryCache {
   }
 
   push(entry: Entry): void {
-    invariant(entry.index === this.first + this.length, 'the tail has no gaps', {
-      index: entry.index,
-      first: this.first,
-      length: this.length,
-    });
+    invariant(
+      entry.index === this.first + this.length,
+      'entry cache: pushed entry does not directly follow the last entry',
+      {
+        index: entry.index,
+        first: this.first,
+        length: this.length,
+      },
+    );
     const { index, term, kind, data } = entry;
     this.entries.push({ index, term, kind, data: this.allocator.copy(data) });
     this.bytes += entryBytes(entry);
@@ -69,7 +73,7 @@ export class EntryCache {
 
   dropFirst(): void {
     const entry = this.entries[this.evictedCount];
-    invariant(entry !== undefined, 'nothing to drop from an empty tail');
+    invariant(entry !== undefined, 'entry cache: cannot evict from an empty cache');
     this.bytes -= entryBytes(entry);
     this.evictedCount++;
     this.first++;

@@ -142,9 +142,9 @@ export class Leader {
     this.wake();
     if (this.transfer.inProgress) return { kind: 'refused', reason: 'transferring' };
     if (!this.hasCommittedInTerm)
-      return { kind: 'refused', reason: 'no entry of this term is committed yet' };
+      return { kind: 'refused', reason: 'the leader has not committed an entry in its term yet' };
     if (this.pendingConfigurationIndex > this.state.log.appliedIndex) {
-      return { kind: 'refused', reason: 'an earlier change may not be applied yet' };
+      return { kind: 'refused', reason: 'an earlier configuration change may still be unapplied' };
     }
     const plan = planMembershipChange(this.state.configuration, change);
     if (plan.kind === 'refused') return plan;

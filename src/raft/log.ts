@@ -56,10 +56,13 @@ export class RaftLog {
     const { compactedIndex, compactedTerm, lastIndex } = start;
     const coversApplied = appliedIndex >= compactedIndex && appliedIndex <= lastIndex;
     const range = { appliedIndex, compactedIndex, lastIndex };
-    invariant(coversApplied, 'the log must hold what follows the state', range);
+    invariant(coversApplied, 'the applied index is outside the retained log', range);
     const firstRun = start.terms[0];
     const isTermOrdered = firstRun === undefined || firstRun.term >= compactedTerm;
-    invariant(isTermOrdered, 'the kept log is older than its start', { compactedTerm, firstRun });
+    invariant(isTermOrdered, 'the first retained entry has a lower term than the last compacted entry', {
+      compactedTerm,
+      firstRun,
+    });
     this.compactedIndex = compactedIndex;
     this.compactedTerm = compactedTerm;
     this.lastIndex = lastIndex;
@@ -111,7 +114,7 @@ export class RaftLog {
 
   /** Appends a leader's own entry. */
   append(entry: Entry): void {
-    invariant(entry.index === this.lastIndex + 1, 'a log grows by one', {
+    invariant(entry.index === this.lastIndex + 1, 'appended entry does not directly follow the last index', {
       index: entry.index,
       last: this.lastIndex,
     });
@@ -139,7 +142,7 @@ export class RaftLog {
     const secondLast = this.pendingConfigurations.at(-2);
     invariant(
       secondLast === undefined || secondLast <= this.commitIndex,
-      'two configuration changes are uncommitted',
+      'more than one configuration change is uncommitted',
       {
         configurations: this.pendingConfigurations,
         commit: this.commitIndex,
@@ -158,7 +161,10 @@ export class RaftLog {
 
   commitTo(index: Index): void {
     if (index <= this.commitIndex) return;
-    invariant(index <= this.lastIndex, 'commit is beyond the log', { index, last: this.lastIndex });
+    invariant(index <= this.lastIndex, 'commit index is beyond the last log index', {
+      index,
+      last: this.lastIndex,
+    });
     for (let at = this.commitIndex + 1; at <= index; at++)
       this.unappliedBytes += entryBytes(this.cache.get(at)!);
     this.commitIndex = index;
@@ -166,7 +172,7 @@ export class RaftLog {
 
   appliedTo(index: Index): void {
     if (index <= this.appliedIndex) return;
-    invariant(index <= this.deliveredIndex, 'applied what was not handed out', {
+    invariant(index <= this.deliveredIndex, 'applied index is beyond the entries delivered for applying', {
       index,
       delivered: this.deliveredIndex,
     });
@@ -242,7 +248,7 @@ export class RaftLog {
   }
 
   compact(index: Index): void {
-    invariant(index <= this.appliedIndex, 'compaction beyond what is applied', {
+    invariant(index <= this.appliedIndex, 'cannot compact the log beyond the applied index', {
       index,
       applied: this.appliedIndex,
     });
@@ -257,12 +263,16 @@ export class RaftLog {
   /** The state is now a snapshot's: a suffix that continues it is kept, any other goes. */
   restore(metadata: SnapshotMetadata): void {
     const { index, term } = metadata;
-    invariant(index >= this.deliveredIndex, 'a snapshot may not take back what was applied', {
-      index,
-      delivered: this.deliveredIndex,
-    });
+    invariant(
+      index >= this.deliveredIndex,
+      'snapshot is older than the entries already delivered for applying',
+      {
+        index,
+        delivered: this.deliveredIndex,
+      },
+    );
     const logMatches = this.matches(index, term);
-    invariant(logMatches || index > this.commitIndex, 'a snapshot contradicts the committed log', {
+    invariant(logMatches || index > this.commitIndex, 'snapshot conflicts with the committed log', {
       index,
       term,
     });
@@ -305,7 +315,7 @@ export class RaftLog {
   }
 
   private truncateFrom(index: Index): void {
-    invariant(index > this.commitIndex, 'a committed entry would be truncated', {
+    invariant(index > this.commitIndex, 'cannot truncate a committed entry', {
       index,
       commit: this.commitIndex,
     });
@@ -327,15 +337,19 @@ export class RaftLog {
 
   private recoverCache(start: RecoveredLog): EntryCache {
     const cache = new EntryCache(start.lastIndex + 1 - start.entries.length);
-    invariant(cache.first <= this.appliedIndex + 1, 'entries after the applied one must be in memory', {
+    invariant(cache.first <= this.appliedIndex + 1, 'unapplied entries are missing from the entry cache', {
       first: cache.first,
       applied: this.appliedIndex,
     });
     for (const entry of start.entries) {
-      invariant(entry.term === this.terms.at(entry.index), 'an entry and the term runs disagree', {
-        index: entry.index,
-        term: entry.term,
-      });
+      invariant(
+        entry.term === this.terms.at(entry.index),
+        'the term of a recovered entry does not match the recovered term runs',
+        {
+          index: entry.index,
+          term: entry.term,
+        },
+      );
       cache.push(entry);
       if (entry.kind === 'configuration' && entry.index > this.appliedIndex)
         this.pendingConfigurations.push(entry.index);

@@ -100,7 +100,7 @@ export function planMembershipChange(
 /** The configuration after a configuration entry's data, at the one place in the log where it stands. */
 export function applyConfigurationEntry(configuration: Configuration, data: Uint8Array): Configuration {
   const result = applyMembershipChange(configuration, decodeMembershipChange(data));
-  invariant(result.kind === 'changed', 'a configuration entry does not fit its place', {
+  invariant(result.kind === 'changed', 'configuration entry cannot be applied to the current configuration', {
     why: result.kind === 'refused' ? result.reason : '',
     configuration,
   });
@@ -132,15 +132,15 @@ function applySimpleChange(
   configuration: Configuration,
   operations: readonly MembershipOperation[],
 ): MembershipResult {
-  if (isJoint(configuration)) return rejected('a simple change is not possible in a joint configuration');
+  if (isJoint(configuration)) return rejected('cannot apply a simple change in a joint configuration');
   const builder = new ConfigurationBuilder(configuration);
   builder.applyAll(operations);
-  if (builder.voters.size === 0) return rejected('no voter would be left');
+  if (builder.voters.size === 0) return rejected('the change would remove all voters');
   const before = new Set(configuration.voters);
   let changes = 0;
   for (const id of builder.voters) if (!before.has(id)) changes++;
   for (const id of before) if (!builder.voters.has(id)) changes++;
-  if (changes > 1) return rejected('more than one voter would change without a joint configuration');
+  if (changes > 1) return rejected('changing more than one voter requires a joint configuration');
   return { kind: 'changed', configuration: builder.finish(false) };
 }
 
@@ -149,12 +149,12 @@ function enterJoint(
   operations: readonly MembershipOperation[],
   autoLeave: boolean,
 ): MembershipResult {
-  if (isJoint(configuration)) return rejected('the configuration is joint already');
+  if (isJoint(configuration)) return rejected('the configuration is already joint');
   if (configuration.voters.length === 0)
     return rejected('a configuration without voters cannot become joint');
   const builder = new ConfigurationBuilder({ ...configuration, votersOutgoing: configuration.voters });
   builder.applyAll(operations);
-  if (builder.voters.size === 0) return rejected('no voter would be left');
+  if (builder.voters.size === 0) return rejected('the change would remove all voters');
   return { kind: 'changed', configuration: builder.finish(autoLeave) };
 }
 

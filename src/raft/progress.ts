@@ -171,7 +171,10 @@ export class Progress {
     this.inflightStart = 0;
     this.inflightBytes = 0;
     this.ackLatency.cancelSample();
-    invariant(this.match < this.next, 'next must stay above match', { match: this.match, next: this.next });
+    invariant(this.match < this.next, 'progress: next must be greater than match', {
+      match: this.match,
+      next: this.next,
+    });
   }
 
   private freeInflightsUpTo(index: Index): void {

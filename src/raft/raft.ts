@@ -362,7 +362,7 @@ export class Raft implements RaftCore {
     if (message.term > state.term && !isGrantedPreVote)
       this.becomeFollower(message.term, fromLeader ? message.from : NO_MEMBER);
     if (fromLeader && this.role.kind !== 'follower') {
-      invariant(this.role.kind !== 'leader', 'two leaders in one term', {
+      invariant(this.role.kind !== 'leader', 'two leaders in the same term', {
         term: state.term,
         other: message.from,
       });

@@ -125,11 +125,15 @@ export class Replication {
       return false;
     }
     const { log } = this.state;
-    invariant(message.index <= log.lastIndex, 'a follower accepted more than its leader holds', {
-      from: message.from,
-      index: message.index,
-      last: log.lastIndex,
-    });
+    invariant(
+      message.index <= log.lastIndex,
+      "follower acknowledged an index beyond the leader's last index",
+      {
+        from: message.from,
+        index: message.index,
+        last: log.lastIndex,
+      },
+    );
     progress.ackLatency.onAck(message.index, this.state.nowMs);
     const advanced = progress.maybeUpdate(message.index);
     const foundMatch = progress.state === 'probe' && message.index === progress.match;

@@ -68,9 +68,13 @@ export class RaftState {
 
   constructor(options: RaftOptions) {
     const { hardState, settings } = options;
-    invariant(settings.leaseMs <= settings.electionTimeoutMs, 'a lease must end before elections begin', {
-      settings,
-    });
+    invariant(
+      settings.leaseMs <= settings.electionTimeoutMs,
+      'the lease must not be longer than the election timeout',
+      {
+        settings,
+      },
+    );
     this.id = options.id;
     this.settings = settings;
     this.random = options.random;

@@ -25,18 +25,22 @@ export class TermRuns {
   append(index: Index, term: Term): void {
     const last = this.runs.at(-1);
     if (last !== undefined && last.term === term) return;
-    invariant(last === undefined || (term > last.term && index > last.from), 'terms must grow along a log', {
-      index,
-      term,
-      last,
-    });
+    invariant(
+      last === undefined || (term > last.term && index > last.from),
+      'terms must not decrease along the log',
+      {
+        index,
+        term,
+        last,
+      },
+    );
     this.runs.push({ from: index, term });
   }
 
   /** The term at a kept index. */
   at(index: Index): Term {
     const run = this.runs[this.findRun(index)];
-    invariant(run !== undefined, 'no term for an index before the log', { index });
+    invariant(run !== undefined, 'term requested for an index before the start of the log', { index });
     return run.term;
   }
 

@@ -15,12 +15,12 @@ function readElements(input: Input, count: number, read: ReadElement): Buffer[] 
   const elements: Buffer[] = [];
   for (let first = input.u8(); first !== END; first = input.u8()) elements.push(read(first, input));
   if (count !== UNKNOWN_COUNT && count !== elements.length)
-    throw new MalformedValue('a wrong count of elements');
+    throw new MalformedValue('the element count does not match the header');
   return elements;
 }
 
 function checkSize(input: Input, size: number): void {
-  if (input.u32() !== size) throw new MalformedValue('a wrong size');
+  if (input.u32() !== size) throw new MalformedValue('the size does not match the header');
 }
 
 function takeElement(input: Input, length: number): Buffer {
@@ -61,7 +61,7 @@ function readListpackElement(first: number, input: Input): Buffer {
   if (first < 0xf0) return takeElement(input, ((first & 0x0f) << 8) | input.u8());
   if (first === 0xf0) return takeElement(input, input.u32());
   const bytes = LISTPACK_INTEGERS[first];
-  if (bytes === undefined) throw new MalformedValue(`a listpack's element that begins with ${first}`);
+  if (bytes === undefined) throw new MalformedValue(`invalid listpack element encoding ${first}`);
   return takeInteger(input, bytes);
 }
 
@@ -100,7 +100,7 @@ function readZiplistElement(first: number, input: Input): Buffer {
   if (first === 0x80) return takeElement(input, input.take(4).readUInt32BE());
   if (first > 0xf0 && first < 0xfe) return inlineInteger(input, first - 0xf1);
   const bytes = ZIPLIST_INTEGERS[first];
-  if (bytes === undefined) throw new MalformedValue(`a ziplist's element that begins with ${first}`);
+  if (bytes === undefined) throw new MalformedValue(`invalid ziplist element encoding ${first}`);
   return takeInteger(input, bytes);
 }
 
@@ -109,7 +109,7 @@ export function readIntset(input: Input): Buffer[] {
   const bytes = input.u32();
   const count = input.u32();
   if (![2, 4, 8].includes(bytes) || input.remaining !== bytes * count)
-    throw new MalformedValue('a wrong size');
+    throw new MalformedValue('invalid intset size');
   return Array.from({ length: count }, () => takeInteger(input, bytes));
 }
 

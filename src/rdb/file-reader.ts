@@ -159,13 +159,13 @@ export class RdbReader {
 
   private withKeyName(thrown: unknown): unknown {
     if (!(thrown instanceof MalformedValue) || this.key === undefined) return thrown;
-    return new MalformedValue(`key ${formatKey(this.key)} has ${thrown.message}`);
+    return new MalformedValue(`key ${formatKey(this.key)}: ${thrown.message}`);
   }
 
   private readMagic(): void {
     const magic = this.input.take(MAGIC_BYTES).toString('latin1');
     const version = MAGIC.exec(magic)?.slice(1).join('');
-    if (version === undefined) throw new MalformedValue('it does not begin as an RDB file does');
+    if (version === undefined) throw new MalformedValue('the RDB header is missing');
     this.version = Number(version);
   }
 
@@ -188,7 +188,7 @@ export class RdbReader {
       case MODULE_AUX:
         return this.beginModule(undefined);
       case EARLY_LIBRARY:
-        throw new MalformedValue('functions in the form of release candidates of Redis 7.0');
+        throw new MalformedValue('the function format of the Redis 7.0 release candidates is not supported');
       case TEMPLATE:
         if (this.isValkey) return throwUnknownOpcode(code);
         readTemplate(input, this.templates);
@@ -220,7 +220,9 @@ export class RdbReader {
     const key = readString(input);
     this.key = key;
     if (type === EARLY_MODULE_TYPE)
-      throw new MalformedValue("a module's value in the form of release candidates of Redis 4.0");
+      throw new MalformedValue(
+        'the module value format of the Redis 4.0 release candidates is not supported',
+      );
     if (type === MODULE_TYPE) return this.beginModule(key);
     if (type === ARRAY_TYPE) return this.beginSkipping({ kind: 'array', key }, beginSkippingArray(input));
     return this.beginValue(key, readValueOfType(type, input, this.isValkey, this.templates));
@@ -252,7 +254,7 @@ export class RdbReader {
     const { input } = this;
     if (this.isValkey)
       throw new MalformedValue(
-        'hash slots that were being moved into that server: copy it when that has ended',
+        'hash slots were being migrated to the source server: retry after the migration has finished',
       );
     for (let remaining = readLength(input); remaining > 0; remaining--) {
       input.take(KEY_METADATA_NAME_BYTES);
@@ -282,7 +284,7 @@ export class RdbReader {
     if (this.version < CHECKSUM_VERSION_MIN) return;
     const stored = this.input.take(CHECKSUM_BYTES);
     const isValid = stored.equals(NO_CHECKSUM) || stored.equals(this.crc.finish());
-    if (!isValid) throw new MalformedValue('its checksum is wrong');
+    if (!isValid) throw new MalformedValue('checksum mismatch');
   }
 }
 
@@ -291,7 +293,7 @@ function toExpiryMs(stored: bigint): number | undefined {
 }
 
 function throwUnknownOpcode(code: number): never {
-  throw new MalformedValue(`a part of the unknown kind ${code}`);
+  throw new MalformedValue(`unknown opcode ${code}`);
 }
 
 export function formatKey(key: Buffer): string {

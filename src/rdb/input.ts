@@ -4,6 +4,7 @@
  * They may still be arriving. A read beyond the last byte throws ShortInput, and `whole` then goes back to where it began, so that the caller can
  * feed more and try again. Lengths in the bytes are checked against bounds: a few bytes may claim, or unpack to, gigabytes.
  */
+import { plural } from '../util/plural.js';
 
 /** The bytes are not what any Redis writes, or of a kind that isn't known here. */
 export class MalformedValue extends Error {
@@ -18,7 +19,7 @@ export class ShortInput extends Error {
   override readonly name = 'ShortInput';
 
   constructor(readonly missingBytes: number) {
-    super(`${missingBytes} bytes more are needed`);
+    super(`${plural(missingBytes, 'more byte')} needed`);
   }
 }
 
@@ -76,17 +77,17 @@ export class Input {
     const input = new Input(bytes, this.budget, this.isLegacy);
     try {
       const result = read(input);
-      if (input.remaining > 0) throw new MalformedValue('bytes after the end');
+      if (input.remaining > 0) throw new MalformedValue('unexpected bytes after the end of the value');
       return result;
     } catch (thrown) {
-      throw thrown instanceof ShortInput ? new MalformedValue('an end too early') : thrown;
+      throw thrown instanceof ShortInput ? new MalformedValue('the value is truncated') : thrown;
     }
   }
 
   /** Must be called before memory is taken for this many bytes, as the number may be a false claim of the input. */
   charge(bytes: number): void {
     this.budget.bytes -= bytes + ELEMENT_OVERHEAD_BYTES;
-    if (this.budget.bytes < 0) throw new ValueTooLarge('more than may be read');
+    if (this.budget.bytes < 0) throw new ValueTooLarge('the value exceeds the memory limit');
   }
 
   take(length: number): Buffer {

@@ -12,7 +12,7 @@ const EXPANSION_MAX = 88;
 
 export function decompressLzf(compressed: Buffer, length: number): Buffer {
   if (length > compressed.length * EXPANSION_MAX)
-    throw new MalformedValue('a packed string that claims too much');
+    throw new MalformedValue('an LZF string declares an impossible uncompressed length');
   const out = Buffer.allocUnsafe(length);
   let from = 0;
   let to = 0;
@@ -36,5 +36,5 @@ export function decompressLzf(compressed: Buffer, length: number): Buffer {
 }
 
 function corruptData(): MalformedValue {
-  return new MalformedValue('a packed string that does not unpack to its length');
+  return new MalformedValue('an LZF string does not decompress to its declared length');
 }

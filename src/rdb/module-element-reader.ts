@@ -17,7 +17,7 @@ export class ElementReader {
   /** An integer up to `most`. */
   count(max = Number.MAX_SAFE_INTEGER): number {
     const value = this.integer();
-    if (value > BigInt(max)) throw new MalformedValue(`${value}, which is too much`);
+    if (value > BigInt(max)) throw new MalformedValue(`integer ${value} is out of range`);
     return Number(value);
   }
 
@@ -34,18 +34,19 @@ export class ElementReader {
   }
 
   expectEnd(): void {
-    if (this.at < this.elements.length) throw new MalformedValue('elements after the end');
+    if (this.at < this.elements.length)
+      throw new MalformedValue('unexpected elements after the end of the module value');
   }
 
   private next(): ModuleElement {
     const element = this.elements[this.at++];
-    if (element === undefined) throw new MalformedValue('an end too early');
+    if (element === undefined) throw new MalformedValue('the module value is truncated');
     return element;
   }
 }
 
 function unexpectedElement({ kind }: ModuleElement): MalformedValue {
-  return new MalformedValue(`an element of another kind: ${kind}`);
+  return new MalformedValue(`unexpected module element of type ${kind}`);
 }
 
 export function integerElement(value: number | bigint): ModuleElement {

@@ -39,7 +39,7 @@ function readElement(input: Input): ModuleElement | undefined {
     case CODES.string:
       return { kind: 'string', bytes: readString(input) };
     default:
-      throw new MalformedValue(`a module's element of the unknown kind ${code}`);
+      throw new MalformedValue(`unknown module element type ${code}`);
   }
 }
 
@@ -110,7 +110,7 @@ function readAvailableElements(input: Input, into: ModuleElement[]): boolean {
 
 export function readModuleValue(input: Input): ReturnType<typeof modulePartReader> {
   const { module, version } = readModuleId(input);
-  if (!isModuleKind(module)) throw new MalformedValue(`a value of the unknown module ${module}`);
+  if (!isModuleKind(module)) throw new MalformedValue(`unsupported module type ${module}`);
   return modulePartReader(input, module, version);
 }
 

@@ -47,13 +47,13 @@ function readNames(input: Input): readonly Buffer[] {
 
 function readInlineNames(input: Input): readonly Buffer[] {
   const encoding = readLength(input);
-  if (encoding > 1) throw new MalformedValue(`names of fields in the unknown form ${encoding}`);
+  if (encoding > 1) throw new MalformedValue(`unknown field name encoding ${encoding}`);
   return encoding === 0 ? readListpackString(input) : readNames(input);
 }
 
 function lookupTemplate(templates: Templates, number: number): readonly Buffer[] {
   const names = templates.get(number);
-  if (names === undefined) throw new MalformedValue(`names of fields that stand nowhere (${number})`);
+  if (names === undefined) throw new MalformedValue(`reference to undefined hash template ${number}`);
   return names;
 }
 
@@ -62,6 +62,7 @@ function readValuesFor(input: Input, names: readonly Buffer[]): readonly Field[]
 }
 
 function zipFields(names: readonly Buffer[], values: readonly Buffer[]): readonly Field[] {
-  if (names.length !== values.length) throw new MalformedValue('not as many values as fields');
+  if (names.length !== values.length)
+    throw new MalformedValue('the number of values does not match the number of fields');
   return names.map((key, at) => ({ key, value: values[at]! }));
 }

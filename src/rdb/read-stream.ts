@@ -12,6 +12,8 @@
  *
  * Entries that consumers released with XNACK are assigned to a placeholder consumer (`isReleasePlaceholder`).
  */
+
+import { plural } from '../util/plural.js';
 import { readListpack } from './compact-encodings.js';
 import { type Input, MalformedValue } from './input.js';
 import { readLength, readLong, readString } from './strings.js';
@@ -84,7 +86,7 @@ class ListpackCursor {
   }
 
   take(count: number): readonly Buffer[] {
-    if (count > this.remaining) throw new MalformedValue('an entry that ends too early');
+    if (count > this.remaining) throw new MalformedValue('a stream entry is truncated');
     this.at += count;
     return this.all.slice(this.at - count, this.at);
   }
@@ -100,13 +102,14 @@ class ListpackCursor {
 
   number(): bigint {
     const text = this.take(1)[0]!.toString('latin1');
-    if (!/^-?\d{1,20}$/.test(text)) throw new MalformedValue('no number where one must be');
+    if (!/^-?\d{1,20}$/.test(text)) throw new MalformedValue('expected an integer in a stream node');
     return BigInt(text);
   }
 
   count(): number {
     const count = this.number();
-    if (count < 0n || count > 0xffffffffn) throw new MalformedValue(`a count of ${count}`);
+    if (count < 0n || count > 0xffffffffn)
+      throw new MalformedValue(`invalid count ${count} in a stream node`);
     return Number(count);
   }
 }
@@ -123,7 +126,8 @@ function composeId(ms: bigint, sequence: bigint): bigint {
 }
 
 function decodeRawId(bytes: Buffer): bigint {
-  if (bytes.length !== ID_BYTES) throw new MalformedValue(`an id of ${bytes.length} bytes`);
+  if (bytes.length !== ID_BYTES)
+    throw new MalformedValue(`invalid stream ID of ${plural(bytes.length, 'byte')}`);
   return composeId(bytes.readBigUInt64BE(0), bytes.readBigUInt64BE(8));
 }
 
@@ -203,7 +207,7 @@ function readConsumer(input: Input, { hasActive }: StreamLayout): StreamConsumer
 /** A time; undefined for -1, which stands for never. */
 function readTime(input: Input): number | undefined {
   const timeMs = Number(input.take(8).readBigInt64LE());
-  if (!Number.isSafeInteger(timeMs) || timeMs < -1) throw new MalformedValue(`a time of ${timeMs}`);
+  if (!Number.isSafeInteger(timeMs) || timeMs < -1) throw new MalformedValue(`invalid timestamp ${timeMs}`);
   return timeMs === -1 ? undefined : timeMs;
 }
 

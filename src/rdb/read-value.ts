@@ -91,7 +91,7 @@ export function readValueOfType(
   const decoder = (isValkey ? VALKEY_DECODERS.get(type) : undefined) ?? DECODERS.get(type);
   const readHash = TEMPLATE_HASHES.get(type);
   if ((decoder === undefined && readHash === undefined) || (input.isLegacy && isUnknownToLegacy(type)))
-    throw new MalformedValue(`a value of the unknown type ${type}`);
+    throw new MalformedValue(`unknown value type ${type}`);
   return decoder?.(input) ?? singlePart((from) => readHash!(from, templates), asHash)(input);
 }
 
@@ -178,7 +178,7 @@ function quicklist(read: Read<readonly Buffer[]>): Decoder {
     return () => {
       for (; remaining > 0; remaining--) {
         const elements = input.atomically(() => read(input));
-        if (elements.length === 0 && input.isLegacy) throw new MalformedValue('a node without elements');
+        if (elements.length === 0 && input.isLegacy) throw new MalformedValue('a list node is empty');
         if (elements.length === 0) continue;
         remaining--;
         return asList(elements);
@@ -199,7 +199,7 @@ function readQuicklistNode(input: Input): readonly Buffer[] {
   const container = readLength(input);
   if (container === PLAIN_NODE) return [readString(input)];
   if (container === PACKED_NODE) return inString(readListpack)(input);
-  throw new MalformedValue(`a list's node of the unknown kind ${container}`);
+  throw new MalformedValue(`unknown list node container ${container}`);
 }
 
 /** The time at which the first field expires; then each field with its own time, counted from 1 ms before the first, or 0 for never. */
@@ -226,7 +226,7 @@ function readExpiringListpack(input: Input): NextPart {
 function readListpackWithExpiries(input: Input): NextPart {
   return singlePart((from) => {
     const elements = inString(readListpack)(from);
-    if (elements.length % 3 !== 0) throw new MalformedValue('a part of a field');
+    if (elements.length % 3 !== 0) throw new MalformedValue('a hash field is incomplete');
     return Array.from({ length: elements.length / 3 }, (_, at): Field => {
       const [key, value, time] = elements.slice(3 * at);
       return withExpiry({ key: key!, value: value! }, Number(time!.toString('latin1')), 0);
@@ -250,7 +250,7 @@ function readTime(input: Input): number {
 }
 
 function checkedTime(timeMs: number): number {
-  if (!Number.isSafeInteger(timeMs) || timeMs < 0) throw new MalformedValue('a time that is none');
+  if (!Number.isSafeInteger(timeMs) || timeMs < 0) throw new MalformedValue('invalid expiry time');
   return timeMs;
 }
 
@@ -269,7 +269,7 @@ function mapPairs<Result>(
   elements: readonly Buffer[],
   toPair: (first: Buffer, second: Buffer) => Result,
 ): Result[] {
-  if (elements.length % 2 === 1) throw new MalformedValue('half a pair');
+  if (elements.length % 2 === 1) throw new MalformedValue('expected an even number of elements');
   return Array.from({ length: elements.length / 2 }, (_, at) =>
     toPair(elements[2 * at]!, elements[2 * at + 1]!),
   );
@@ -288,6 +288,7 @@ function readScore(input: Input): number {
 }
 
 function checkedScore(score: number | undefined): number {
-  if (score === undefined || Number.isNaN(score)) throw new MalformedValue('a score that is no number');
+  if (score === undefined || Number.isNaN(score))
+    throw new MalformedValue('a sorted set score is not a number');
   return score;
 }

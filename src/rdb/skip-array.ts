@@ -24,7 +24,7 @@ export function beginSkippingArray(input: Input): () => boolean {
 function skipElement(input: Input): void {
   readLong(input);
   const kind = readLength(input);
-  if (kind > 3) throw new MalformedValue(`an array's element of the unknown kind ${kind}`);
+  if (kind > 3) throw new MalformedValue(`unknown array element kind ${kind}`);
   if (kind === 1 || kind === 2) input.take(NUMBER_BYTES);
   else readString(input);
 }

@@ -28,15 +28,15 @@ function readPrefix(input: Input, first = input.u8()): Prefix {
   if (isEncoded || first < 0x40) return { isEncoded, value: first & 0x3f };
   if (first < 0x80) return { isEncoded, value: ((first & 0x3f) << 8) | input.u8() };
   if (first === 0x80) return { isEncoded, value: input.take(4).readUInt32BE() };
-  if (first !== LENGTH_64) throw new MalformedValue(`a length that begins with ${first}`);
+  if (first !== LENGTH_64) throw new MalformedValue(`invalid length prefix ${first}`);
   const value = Number(input.take(8).readBigUInt64BE());
-  if (!Number.isSafeInteger(value)) throw new MalformedValue(`a length of ${value}`);
+  if (!Number.isSafeInteger(value)) throw new MalformedValue(`length ${value} is too large`);
   return { isEncoded, value };
 }
 
 export function readLength(input: Input): number {
   const { isEncoded, value } = readPrefix(input);
-  if (isEncoded) throw new MalformedValue('a string instead of a length');
+  if (isEncoded) throw new MalformedValue('expected a length, but found an encoded string');
   return value;
 }
 
@@ -45,7 +45,7 @@ export function readLong(input: Input): bigint {
   const first = input.u8();
   if (first === LENGTH_64) return input.take(8).readBigUInt64BE();
   const { isEncoded, value } = readPrefix(input, first);
-  if (isEncoded) throw new MalformedValue('a string instead of a number');
+  if (isEncoded) throw new MalformedValue('expected an integer, but found an encoded string');
   return BigInt(value);
 }
 
@@ -65,7 +65,7 @@ export function readString(input: Input): Buffer {
     input.charge(bytes);
     return input.integer(bytes);
   }
-  if (value !== LZF_ENCODING) throw new MalformedValue(`a string of the unknown encoding ${value}`);
+  if (value !== LZF_ENCODING) throw new MalformedValue(`unknown string encoding ${value}`);
   const compressedLength = readLength(input);
   const length = checkedLength(readLength(input));
   const compressed = input.take(checkedLength(compressedLength));
@@ -80,7 +80,8 @@ function takeString(input: Input, length: number): Buffer {
 }
 
 function checkedLength(length: number): number {
-  if (length > STRING_BYTES_MAX) throw new MalformedValue(`a string of ${length} bytes`);
+  if (length > STRING_BYTES_MAX)
+    throw new MalformedValue(`a string of ${length} bytes exceeds the size limit`);
   return length;
 }
 

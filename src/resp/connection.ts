@@ -112,7 +112,7 @@ export class Connection {
   push(message: Reply, afterPending = false): void {
     if (this.state !== 'open') return;
     if (!this.outgoing.push(message, this.currentProtocol, afterPending))
-      this.disconnect('it leaves more unread than subscriber-output-buffer-max');
+      this.disconnect('unread messages exceed subscriber-output-buffer-max');
     else if (this.outgoing.ready) this.onReplyReady();
   }
 
@@ -179,7 +179,7 @@ export class Connection {
   onStallTimeout(): void {
     if (this.state !== 'open' || !this.stalled) return;
     if (this.mayDispatch() || this.outgoing.growAllowance()) this.schedule();
-    else this.disconnect('it reads none of its replies');
+    else this.disconnect('client is not reading its replies');
   }
 
   /** The client will send no more, but may still read: it gets its answers. */
@@ -290,7 +290,7 @@ export class Connection {
     const isWithinLimit = this.outgoing.complete(pending, completion);
     const wasBlocking = pending === this.blockingReply;
     if (wasBlocking) this.blockingReply = undefined;
-    if (!isWithinLimit) this.disconnect('it leaves more unread than client-output-buffer-max');
+    if (!isWithinLimit) this.disconnect('unread replies exceed client-output-buffer-max');
     else if (wasBlocking) this.schedule();
     else if (this.outgoing.isFront(pending)) this.onReplyReady();
   }

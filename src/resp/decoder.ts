@@ -127,9 +127,9 @@ export class ReplyDecoder {
   private readAnyHeader(): Reply | 'more' | 'begun' {
     const line = this.inputBuffer.takeLine(LF, this.limits.lineBytesMax);
     if (line === 'more') return 'more';
-    if (line === 'long') this.fail(`line beyond ${this.limits.lineBytesMax} bytes`);
+    if (line === 'long') this.fail(`line exceeds ${this.limits.lineBytesMax} bytes`);
     const end = line.length - 1;
-    if (end < 1 || line[end] !== CR) this.fail('line without a type or without CR');
+    if (end < 1 || line[end] !== CR) this.fail('line has no type byte or no CR');
     this.charge(0);
     const marker = String.fromCharCode(line[0]!);
     const aggregate = AGGREGATES.get(marker);
@@ -143,7 +143,7 @@ export class ReplyDecoder {
 
   /** The text is kept when its digits differ from those that the encoder would write. */
   private double(text: string): Reply {
-    const value = parseDouble(text) ?? this.fail('not a double');
+    const value = parseDouble(text) ?? this.fail('invalid double');
     if (text === formatDouble(value)) return { kind: 'double', value };
     this.charge(text.length);
     return { kind: 'double', value, text };
@@ -158,7 +158,7 @@ export class ReplyDecoder {
         this.charge(end);
         return { kind: 'error', text: line.toString('utf8', 1, end) };
       case ':':
-        return { kind: 'integer', value: parseInteger(line, 1, end) ?? this.fail('not a 64-bit integer') };
+        return { kind: 'integer', value: parseInteger(line, 1, end) ?? this.fail('invalid 64-bit integer') };
       case ',':
         return this.double(line.toString('latin1', 1, end));
       case '#':
@@ -172,14 +172,14 @@ export class ReplyDecoder {
   }
 
   private parseBoolean(text: string): boolean {
-    if (text !== 't' && text !== 'f') this.fail('neither true nor false');
+    if (text !== 't' && text !== 'f') this.fail('invalid boolean');
     return text === 't';
   }
 
   /** A length. -1 is RESP2's null, allowed only for `*` and `$`. */
   private parseLength(line: Buffer, end: number): number {
     const parseLength = parseInteger(line, 1, end);
-    if (typeof parseLength !== 'number' || parseLength < -1) this.fail('not a length');
+    if (typeof parseLength !== 'number' || parseLength < -1) this.fail('invalid length');
     return parseLength;
   }
 
@@ -189,8 +189,10 @@ export class ReplyDecoder {
       return { kind: 'null', array: true };
     }
     const remaining = PAIRED_AGGREGATES.has(kind) ? count * 2 : count;
-    if (remaining > this.limits.itemsMax) this.fail(`${remaining} elements, ${this.limits.itemsMax} allowed`);
-    if (this.frames.length >= this.limits.nestingMax) this.fail(`nested beyond ${this.limits.nestingMax}`);
+    if (remaining > this.limits.itemsMax)
+      this.fail(`aggregate has ${remaining} elements, but the limit is ${this.limits.itemsMax}`);
+    if (this.frames.length >= this.limits.nestingMax)
+      this.fail(`nesting exceeds ${this.limits.nestingMax} levels`);
     const frame: Frame = { kind, items: [], remaining };
     if (remaining === 0) return kind === 'attribute' ? 'begun' : finishFrame(frame);
     this.frames.push(frame);
@@ -203,7 +205,7 @@ export class ReplyDecoder {
       return { kind: 'null' };
     }
     if (parseLength > this.limits.bulkBytesMax)
-      this.fail(`${parseLength} bytes, ${this.limits.bulkBytesMax} allowed`);
+      this.fail(`string has ${parseLength} bytes, but the limit is ${this.limits.bulkBytesMax}`);
     this.charge(parseLength);
     this.blob = { kind, parseLength };
     return 'begun';
@@ -212,7 +214,7 @@ export class ReplyDecoder {
   private readBlob(blob: { readonly kind: BlobKind; readonly parseLength: number }): Reply | 'more' {
     const bytes = this.inputBuffer.takeBlob(blob.parseLength);
     if (bytes === undefined) return 'more';
-    if (!this.inputBuffer.blobEndedWithCrlf) this.fail('bulk without CR LF behind it');
+    if (!this.inputBuffer.blobEndedWithCrlf) this.fail('bulk string is not followed by CRLF');
     this.blob = undefined;
     if (blob.kind === 'bulk') return { kind: 'bulk', bytes };
     if (blob.kind === 'error') return { kind: 'error', text: bytes.toString() };
@@ -246,14 +248,14 @@ export class ReplyDecoder {
   private charge(count: number): void {
     this.replyBytes += count + ELEMENT_OVERHEAD_BYTES;
     if (this.replyBytes > this.limits.replyBytesMax)
-      this.fail(`reply beyond ${this.limits.replyBytesMax} bytes`);
+      this.fail(`size exceeds ${this.limits.replyBytesMax} bytes`);
   }
 
   private fail(reason: string): never {
     this.hasFailed = true;
     this.inputBuffer.clear();
     this.frames.length = 0;
-    throw new FormatError(`reply: ${reason}`);
+    throw new FormatError(`invalid reply: ${reason}`);
   }
 }
 

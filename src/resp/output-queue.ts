@@ -309,7 +309,7 @@ class ReplyQueue {
   }
 
   complete(pending: PendingReply, completion: Completion): void {
-    invariant(!pending.isComplete, 'a request was answered twice');
+    invariant(!pending.isComplete, 'request was completed twice');
     pending.isComplete = true;
     this.completedCount += 1;
     this.argumentsInFlight -= pending.argumentCount;

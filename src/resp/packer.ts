@@ -120,7 +120,7 @@ export class ChunkedReplyReader {
   /** The whole reply, once all of it has come. An empty part may follow: nodes of the first version send one. */
   next(part: Buffer): Reply | undefined {
     if (part.length === 0) return this.reply;
-    if (this.reply !== undefined) throw new FormatError('reply: more than was announced');
+    if (this.reply !== undefined) throw new FormatError('invalid reply: unexpected data after the end');
     if (this.reader === undefined) this.begin(part);
     else this.reader.feed(part);
     this.reply = this.reader!.next();
@@ -158,7 +158,8 @@ class ElementsReader {
   feed(chunk: Buffer): void {
     this.bytes += chunk.length;
     const { replyBytesMax } = DEFAULT_DECODER_LIMITS;
-    if (this.bytes > replyBytesMax) throw new FormatError(`reply: beyond ${replyBytesMax} bytes`);
+    if (this.bytes > replyBytesMax)
+      throw new FormatError(`invalid reply: size exceeds ${replyBytesMax} bytes`);
     if (chunk.length > 0) this.chunks.push(chunk);
     this.decoder.feed(chunk);
   }
@@ -170,7 +171,8 @@ class ElementsReader {
       this.arePlain &&= encodesIdentically(element);
     }
     if (this.decodedCount < count) return undefined;
-    if (this.decodedCount > count || decoder.partial) throw new FormatError('reply: more than was announced');
+    if (this.decodedCount > count || decoder.partial)
+      throw new FormatError('invalid reply: unexpected data after the end');
     return this.buildReply({ count, chunks, isDialectIndependent: this.arePlain });
   }
 }

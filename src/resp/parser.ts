@@ -117,7 +117,8 @@ export class RequestParser {
     const end = line[line.length - 1] === CR ? line.length - 1 : line.length;
     const argv = splitInline(line.subarray(0, end));
     if (argv === undefined) this.fail('Protocol error: unbalanced quotes in request');
-    if (looksLikeHttp(argv)) this.fail('Possible SECURITY ATTACK: HTTP spoken to a RESP port', true);
+    if (looksLikeHttp(argv))
+      this.fail('Possible SECURITY ATTACK: received an HTTP request on a RESP port', true);
     this.stage = 'request';
     return argv;
   }

@@ -27,7 +27,7 @@ export class ReplyThrottle {
 
   addBytes(deltaBytes: number): void {
     this.bytes += deltaBytes;
-    invariant(this.bytes >= 0, 'more bytes of replies left than were held', {
+    invariant(this.bytes >= 0, 'count of unsent reply bytes is negative', {
       bytes: this.bytes,
       byBytes: deltaBytes,
     });

@@ -52,8 +52,8 @@ const MAX_CLIENTS_ERROR = '-ERR max number of clients reached\r\n';
 
 const LISTEN_ERROR_MESSAGES: Readonly<Record<string, string>> = {
   EADDRINUSE: 'the address is already in use',
-  EACCES: 'no permission for this port',
-  EADDRNOTAVAIL: 'this machine has no such address',
+  EACCES: 'permission denied for this port',
+  EADDRNOTAVAIL: 'the address is not available on this host',
   ENOTFOUND: 'the host name is unknown',
 };
 
@@ -215,7 +215,12 @@ export class RespServer {
         scheduler: this.scheduler,
         writer: this.writer,
         onOutputLimit: ({ id, remoteAddress, unsentBytes }, reason) =>
-          env.log.warn('client cut off', { id, from: remoteAddress, unsentBytes, why: reason }),
+          env.log.warn('disconnected client with too much unread output', {
+            id,
+            from: remoteAddress,
+            unsentBytes,
+            why: reason,
+          }),
       },
       open,
     );

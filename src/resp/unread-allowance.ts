@@ -36,7 +36,7 @@ export class UnreadBudget {
 
   release(bytes: number): void {
     this.granted -= bytes;
-    invariant(this.granted >= 0, 'more bytes were given back than were granted', {
+    invariant(this.granted >= 0, 'released more bytes than were granted', {
       granted: this.granted,
       bytes,
     });

@@ -44,7 +44,7 @@ export function readSecretFile(path: string): string {
 export function decodeSecret(bytes: Buffer, from: string): string {
   const text = decodeText(bytes);
   if (!isValidText(text) || text.includes('\0'))
-    throw new Error(`${from} holds letters that nobody could type: save it as UTF-8`);
+    throw new Error(`${from} contains invalid characters; save it as UTF-8`);
   return text.replace(/[\r\n]\s*$/, '');
 }
 
@@ -75,7 +75,7 @@ export function expandPath(path: string): string {
   const homePrefix = /^(?:~|\$HOME|\$\{HOME\})(?=\/|$)/.exec(path);
   const expanded = homePrefix === null ? path : join(homedir(), path.slice(homePrefix[0].length));
   if (homePrefix === null || /\$[\w({]/.test(expanded))
-    throw new Error('a path without variables (only ~ and $HOME at its beginning are filled in)');
+    throw new Error('a path without variables (only a leading ~ or $HOME is expanded)');
   return expanded;
 }
 

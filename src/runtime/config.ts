@@ -90,7 +90,7 @@ export function loadConfig<Schema extends z.ZodObject>(
   const parsed = schema.safeParse(values);
   if (parsed.success) return parsed.data;
   const issue = parsed.error.issues[0]!;
-  const key = issue.path[0] === undefined ? 'the settings' : toKebabCase(String(issue.path[0]));
+  const key = issue.path[0] === undefined ? 'configuration' : toKebabCase(String(issue.path[0]));
   const isMissing = issue.code === 'invalid_type' && !(String(issue.path[0]) in values);
   throw new ConfigError(
     isMissing ? `${key} is required (${howToSet(String(issue.path[0]))})` : `${key}: ${issue.message}`,
@@ -150,7 +150,7 @@ function parseYaml(path: string, text: string): FileValues {
   const lineCounter = new LineCounter();
   const document = parseDocument(text, { schema: 'failsafe', customTags: ['null'], lineCounter });
   const [error] = document.errors;
-  if (error !== undefined) throw new ConfigError(`${path}: not YAML: ${firstLine(error)}`);
+  if (error !== undefined) throw new ConfigError(`${path}: invalid YAML: ${firstLine(error)}`);
   const { contents } = document;
   const values: unknown = document.toJS();
   if (values === null || values === '') return new Map();
@@ -173,7 +173,9 @@ function rejectUnknownKey(path: string, name: string, known: readonly string[], 
   if (known.includes(name)) return;
   const secret = Object.keys(schema.shape).find((key) => toKebabCase(key) === name);
   if (secret)
-    throw new ConfigError(`${path}: ${name} is a secret and is not written here: ${howToSet(secret, true)}`);
+    throw new ConfigError(
+      `${path}: ${name} is a secret and must not be set in the configuration file; ${howToSet(secret, true)}`,
+    );
   const nearest = [...known].sort((a, b) => editDistance(a, name) - editDistance(b, name))[0];
   throw new ConfigError(`${path}: unknown key ${name}${nearest ? `, did you mean ${nearest}?` : ''}`);
 }
@@ -193,7 +195,9 @@ function findPlainValue(
   const name = environmentName(key);
   const variable = sources.env?.[name];
   if (variable !== undefined && info.type === 'integer' && SERVICE_LINK.test(variable))
-    sources.note?.(`${name}=${variable} is passed over: Kubernetes sets it for a Service of that name`);
+    sources.note?.(
+      `ignoring ${name}=${variable}, which Kubernetes sets automatically for a Service with the same name`,
+    );
   else if (variable !== undefined) return { value: variable, from: name };
   return file.get(toKebabCase(key));
 }
@@ -212,7 +216,9 @@ function findSecretValue(key: string, sources: ConfigSources, file: FileValues):
   // No token holds blanks, and a password may.
   if (key.endsWith('Token')) return { value: secret.trim(), from: secretFile, secretFile };
   if (secret !== secret.trim())
-    sources.note?.(`${secretFile} has blanks at an end, which are taken for a part of the password`);
+    sources.note?.(
+      `${secretFile} has leading or trailing whitespace, which is treated as part of the password`,
+    );
   return { value: secret, from: secretFile, secretFile };
 }
 
@@ -232,11 +238,11 @@ function parseAndValidate(schema: z.ZodObject, key: string, info: KeyInfo, given
   const field = schema.shape[key] as z.ZodType;
   const parsed = field.safeParse(value);
   if (parsed.success && isValidText(given.value)) return value;
-  const displayValue = info.secret ? 'its value' : JSON.stringify(given.value);
+  const displayValue = info.secret ? 'the value' : JSON.stringify(given.value);
   // In a list a single item is wrong, and only its own rule can say why.
   const rule = Array.isArray(value) ? undefined : describeExpected(info);
   const isMissing = given.value === null || given.value === '';
-  const violated = parsed.success ? 'text in UTF-8' : (rule ?? parsed.error.issues[0]!.message);
+  const violated = parsed.success ? 'valid UTF-8 text' : (rule ?? parsed.error.issues[0]!.message);
   const expected = isMissing && rule === undefined ? 'a value' : violated;
   throw new ConfigError(
     `${toKebabCase(key)} (from ${given.from}): ${displayValue} is not valid, expected ${expected}`,
@@ -270,7 +276,7 @@ function describeExpected(info: KeyInfo): string | undefined {
   if (info.type === 'boolean') return 'true or false';
   if (info.type === 'array') return 'a list';
   if (info.type !== 'integer' && info.type !== 'number') return undefined;
-  const sizeNoun = info.unit === 'bytes' ? 'a size in bytes, or one like 64mb' : undefined;
+  const sizeNoun = info.unit === 'bytes' ? 'a size in bytes or with a unit (such as 64mb)' : undefined;
   const noun = sizeNoun ?? (info.type === 'integer' ? 'an integer' : 'a number');
   const { minimum, maximum } = info;
   const isUnbounded = maximum === undefined || maximum === Number.MAX_SAFE_INTEGER;
@@ -280,13 +286,13 @@ function describeExpected(info: KeyInfo): string | undefined {
 
 function describe(info: KeyInfo): string {
   const fallback = [info.default ?? ''].flat().join(',');
-  const secret = info.secret ? 'file that holds: ' : '';
+  const secret = info.secret ? 'path of a file that contains: ' : '';
   return `${secret}${info.description ?? ''}${fallback === '' ? '' : ` (default ${fallback})`}`;
 }
 
 function helpPlaceholder(key: string, info: KeyInfo): string {
   if (info.secret || key.endsWith('File')) return 'file';
-  if (key.endsWith('Dir')) return 'folder';
+  if (key.endsWith('Dir')) return 'directory';
   if (info.enum) return info.enum.join('|');
   if (info.unit === 'bytes') return 'size';
   if (info.type === 'integer' || info.type === 'number') return 'number';
@@ -295,7 +301,7 @@ function helpPlaceholder(key: string, info: KeyInfo): string {
 
 function howToSet(key: string, isSecret = false): string {
   if (isSecret) return `use ${toKebabCase(key)}-file or ${environmentName(key)}`;
-  return `--${toKebabCase(key)}, ${environmentName(key)} or the key in the --config file`;
+  return `set it with --${toKebabCase(key)}, with ${environmentName(key)}, or in the --config file`;
 }
 
 function readText(path: string): string {

@@ -113,7 +113,7 @@ async function checkWritable(directory: string): Promise<void> {
     await rm(probe);
   } catch (error) {
     throw new Error(
-      `data-dir ${directory} cannot be written: ${(error as NodeJS.ErrnoException).code ?? String(error)}`,
+      `data-dir ${directory} is not writable: ${(error as NodeJS.ErrnoException).code ?? String(error)}`,
     );
   }
 }

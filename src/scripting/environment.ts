@@ -173,7 +173,7 @@ export class LuaEnvironment {
     vm.lua.lua_getfield(vm.main, GLOBALS, vm.cString('string'));
     vm.lua.lua_getfield(vm.main, -1, vm.cString('format'));
     const ref = vm.lua.luaL_ref(vm.main, REGISTRY);
-    invariant(ref === FORMAT_REF, 'the registry is not empty', { ref });
+    invariant(ref === FORMAT_REF, 'the Lua registry is not empty', { ref });
     vm.lua.lua_settop(vm.main, 0);
   }
 
@@ -253,7 +253,7 @@ const MESSAGE_PACK_INFO = {
 function runSetupCode(vm: LuaVm, text: string): void {
   const { lua, main } = vm;
   const hasFailed = vm.load(main, text, '@err_handler_def') !== 0 || lua.lua_pcall(main, 0, 0, 0) !== 0;
-  invariant(!hasFailed, 'the environment of scripts is broken', { why: hasFailed && vm.text(main, -1) });
+  invariant(!hasFailed, 'failed to initialize the Lua environment', { why: hasFailed && vm.text(main, -1) });
 }
 
 /** `os.clock`: the CPU time of this run in seconds. It is derived from the steps taken, so that every replica gets the same value. */

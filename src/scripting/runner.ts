@@ -17,7 +17,7 @@ import { Module } from './vm/web-assembly.js';
  */
 export const STEPS_MAX = 100_000_000;
 const LIMIT_EXCEEDED =
-  'ERR the script did more than a script may (steps, memory or depth): nothing of it was kept';
+  'ERR script exceeded its instruction, memory or recursion limit; its changes were rolled back';
 
 export class ScriptRunner {
   private instance: Sandbox | undefined;
@@ -46,10 +46,13 @@ export class ScriptRunner {
 
   /** The VM. If it can't be made, this replica can't go on, as the others run the script. */
   private get sandbox(): Sandbox {
-    this.instance ??= orFatal('scripts cannot run on this node', () => {
+    this.instance ??= orFatal('failed to initialize the Lua VM', () => {
       const build = this.readLuaWasm();
       const isExpectedBuild = sha1Hex(Buffer.from(build)) === LUA_WASM_SHA1;
-      invariant(isExpectedBuild, 'the installed wasmoon-lua5.1 is not the release that Talus was made with');
+      invariant(
+        isExpectedBuild,
+        'the installed version of wasmoon-lua5.1 is not the one that Talus was built for',
+      );
       return new Sandbox(new Module(patchLuaWasm(build)), this.profile);
     });
     return this.instance;

@@ -59,7 +59,10 @@ export class Sandbox {
 
   private newVm(): LuaVm {
     const { functions } = this.environment;
-    return orFatal('no memory for scripts', () => new LuaVm(this.module, functions, MEMORY_BYTES_MAX));
+    return orFatal(
+      'failed to allocate memory for the Lua VM',
+      () => new LuaVm(this.module, functions, MEMORY_BYTES_MAX),
+    );
   }
 }
 

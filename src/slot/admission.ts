@@ -130,9 +130,13 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
       }
     }
     // Without a barrier left, nothing would ever admit the requests that are still held.
-    invariant(held.length === 0 || sessionOrder.barriers > 0, 'requests are held behind no barrier', {
-      held: held.length,
-    });
+    invariant(
+      held.length === 0 || sessionOrder.barriers > 0,
+      'requests are held although their session has no barrier',
+      {
+        held: held.length,
+      },
+    );
     if (this.requests.queuedCount > queuedBefore) this.slot.wakeToPropose();
   }
 

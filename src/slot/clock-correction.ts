@@ -103,7 +103,7 @@ export class ClockCorrection<R> {
     const index = this.proposals.proposeClockEntry(timeMs);
     if (index === undefined) return;
     this.stepIndex = index;
-    env.log.warn('slot time was ahead of the clocks of most machines and is set back', {
+    env.log.warn('slot time was ahead of the majority of host clocks; stepping it back', {
       groupId: descriptor.groupId,
       byMs: clock.nowMs() - timeMs,
     });

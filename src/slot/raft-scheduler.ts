@@ -308,7 +308,7 @@ export class RaftScheduler<R> implements SlotScheduler<Slot<R>> {
 
   /** Called when a batch has ended: the next one may be formed. */
   private onBatchEnded(callbacks: readonly (() => void)[]): void {
-    invariant(this.batchesInFlight > 0, 'a batch ends that is not in flight');
+    invariant(this.batchesInFlight > 0, 'a binlog batch completed although none was in flight');
     this.batchesInFlight--;
     if (this.closed) return;
     this.batchEnded = true;

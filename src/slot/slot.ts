@@ -295,12 +295,12 @@ export class Slot<R>
   onCheckpointed(meta: StateMeta, stateId: number): void {
     const { durableIndex } = this;
     const { appliedIndex } = meta;
-    invariant(appliedIndex >= durableIndex, 'a checkpoint is older than the last', {
+    invariant(appliedIndex >= durableIndex, 'checkpoint is older than the previous checkpoint', {
       appliedIndex,
       durableIndex,
     });
     const { settledIndex } = this.applier;
-    invariant(appliedIndex <= settledIndex, 'a checkpoint holds uncommitted entries', {
+    invariant(appliedIndex <= settledIndex, 'checkpoint contains uncommitted entries', {
       appliedIndex,
       settledIndex,
     });
@@ -413,7 +413,10 @@ export class Slot<R>
     );
     if (upTo === 0 || this.splitMerge.blocksLogCompaction) return;
     const { durableIndex } = this;
-    invariant(upTo <= durableIndex, 'the log is freed beyond the checkpoint', { upTo, durableIndex });
+    invariant(upTo <= durableIndex, 'log compaction would discard entries after the checkpoint', {
+      upTo,
+      durableIndex,
+    });
     this.raft.compact(upTo);
     this.disks.binlog.release(this.replicaId, upTo);
   }
@@ -473,7 +476,7 @@ export class Slot<R>
   /** Reads old entries for a follower that lags. If that fails, Raft gets none and asks again. */
   private async loadEntries(load: EntryLoad): Promise<void> {
     const entries = await this.disks.binlog.read(this.replicaId, load.from, load.bytesMax).catch((error) => {
-      this.env.log.warn('log entries could not be read for a follower', { why: String(error), ...load });
+      this.env.log.warn('failed to read log entries for a follower', { why: String(error), ...load });
       return [];
     });
     if (this.isClosed) return;
@@ -524,8 +527,10 @@ export class Slot<R>
     if (this.isClosed) return;
     const { appliedIndex: index, appliedTerm: term, configuration } = meta;
     const { settledIndex } = this.applier;
-    invariant(index > settledIndex, 'a snapshot would undo committed entries', { index, settledIndex });
-    invariant(this.installer.isInstalling, 'memory switches to a snapshot without its mark', { index });
+    invariant(index > settledIndex, 'snapshot would undo committed entries', { index, settledIndex });
+    invariant(this.installer.isInstalling, 'switched to a snapshot before writing its binlog record', {
+      index,
+    });
     this.earlyApply?.onSnapshot({ index, term });
     this.freezer.drop();
     this.state.replace(stateId, meta.keys, resident);

@@ -15,7 +15,7 @@ export class SyncFailed extends Error {
   override readonly name = 'SyncFailed';
 
   constructor(path: string, error: unknown) {
-    super(`${path} could not be synced: ${error instanceof Error ? error.message : String(error)}`);
+    super(`failed to sync ${path}: ${error instanceof Error ? error.message : String(error)}`);
   }
 }
 

@@ -3,6 +3,7 @@
  *
  * Integers are big-endian where order matters and LEB128 varints (unsigned, up to 2^53 - 1) elsewhere.
  */
+import { plural } from './plural.js';
 export class FormatError extends Error {
   override readonly name = 'FormatError';
 }
@@ -67,7 +68,8 @@ export class ByteWriter {
   }
 
   varint(value: number): this {
-    if (!Number.isSafeInteger(value) || value < 0) throw new FormatError(`not a varint: ${value}`);
+    if (!Number.isSafeInteger(value) || value < 0)
+      throw new FormatError(`cannot encode ${value} as a varint`);
     this.reserve(8);
     let remaining = value;
     while (remaining >= 128) {
@@ -155,7 +157,7 @@ export class ByteReader {
   u64(): number {
     const high = this.u32();
     const value = joinUint64(high, this.u32());
-    if (!Number.isSafeInteger(value)) throw new FormatError('u64 beyond 2^53');
+    if (!Number.isSafeInteger(value)) throw new FormatError('u64 exceeds the safe integer range (2^53 - 1)');
     return value;
   }
 
@@ -171,7 +173,7 @@ export class ByteReader {
       }
       scale *= 128;
     }
-    throw new FormatError('varint beyond 2^53');
+    throw new FormatError('varint exceeds the safe integer range (2^53 - 1)');
   }
 
   bytes(): Buffer {
@@ -195,12 +197,15 @@ export class ByteReader {
 
   /** Throws unless everything was read. */
   end(): void {
-    if (this.remaining !== 0) throw new FormatError(`${this.remaining} bytes left over`);
+    if (this.remaining !== 0)
+      throw new FormatError(`${plural(this.remaining, 'unexpected byte')} at the end of the input`);
   }
 
   private ensureAvailable(count: number): void {
     if (count > this.remaining) {
-      throw new FormatError(`${count} bytes wanted at ${this.position}, ${this.remaining} there`);
+      throw new FormatError(
+        `unexpected end of input: needed ${plural(count, 'byte')} at offset ${this.position}, but only ${this.remaining} left`,
+      );
     }
   }
 }

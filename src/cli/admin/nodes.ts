@@ -7,6 +7,7 @@ import type { AdminClient } from '../../rpc/admin/admin-client.js';
 import type { AdminNode } from '../../rpc/admin/admin-wire.js';
 import { pause, silentLog } from '../../runtime/env.js';
 import { systemEnv } from '../../runtime/system-env.js';
+import { plural } from '../../util/plural.js';
 import {
   addClientOptions,
   formatTable,
@@ -26,33 +27,39 @@ const TIMEOUT_SECONDS = 600;
 const POLL_MS = 500;
 
 export function registerNodeSubcommands(node: Command): void {
-  addClientOptions(node.command('list').description('list the nodes that PM knows'))
-    .option('--json', 'one JSON document')
+  addClientOptions(node.command('list').description('list the nodes in the cluster'))
+    .option('--json', 'print output as JSON')
     .action(list);
-  addWaitOptions(
-    node.command('drain <node>').description('empty a node that lives: all it holds goes to others'),
-  ).action((selector: string, options: WaitOptions) =>
-    withAdminClient(options, async (client) => {
-      await printResolvedNode(client, selector, 'alive');
-      await reportOperation(client, await client.drainNode(selector), options);
-    }),
+  addWaitOptions(node.command('drain <node>').description('move all replicas off a running node')).action(
+    (selector: string, options: WaitOptions) =>
+      withAdminClient(options, async (client) => {
+        await printResolvedNode(client, selector, 'alive');
+        await reportOperation(client, await client.drainNode(selector), options);
+      }),
   );
   addClientOptions(
-    node.command('activate <node>').description('let a node that was drained take copies again'),
+    node.command('activate <node>').description('allow a drained node to receive replicas again'),
   ).action(async (selector: string, options: Readonly<Record<string, unknown>>) => {
     const { nodeId, name } = await withAdminClient(options, (client) => client.activateNode(selector));
-    process.stdout.write(`node ${nodeId} (${name}) takes copies again\n`);
+    process.stdout.write(`node ${nodeId} (${name}) activated; it can receive replicas again\n`);
   });
   addClientOptions(
     node
-      .command('replace <node> [by]')
-      .description("make a node's replicas anew on another one, or on whoever has least"),
+      .command('replace <node> [replacement]')
+      .description(
+        "rebuild a node's replicas on the replacement node (default: the nodes with the fewest replicas)",
+      ),
   )
-    .option('--wait', 'until no slot counts on the node any more')
-    .option('--timeout <seconds>', 'wait no longer', integerOption('--timeout', 1), TIMEOUT_SECONDS)
+    .option('--wait', 'wait until no slot depends on the node')
+    .option(
+      '--timeout <seconds>',
+      'maximum time to wait with --wait',
+      integerOption('--timeout', 1),
+      TIMEOUT_SECONDS,
+    )
     .action(replace);
   addClientOptions(
-    node.command('remove <node>').description('take a node that is down out of the cluster, for good'),
+    node.command('remove <node>').description('permanently remove a node that is down from the cluster'),
   ).action(remove);
 }
 
@@ -72,7 +79,7 @@ async function list(options: Readonly<Record<string, unknown>>): Promise<void> {
     formatNodeVersion(node),
   ]);
   process.stdout.write(
-    `${formatTable(['NODE', 'NAME', 'RESP', 'STATE', 'SLOTS', 'LEADS', 'VERSION'], rows)}\n`,
+    `${formatTable(['NODE', 'NAME', 'RESP', 'STATE', 'SLOTS', 'LEADERS', 'VERSION'], rows)}\n`,
   );
 }
 
@@ -81,10 +88,10 @@ async function replace(node: string, by: string | undefined, options: ReplaceOpt
     await printResolvedNode(client, node, 'down');
     const { nodeId, name, slots } = await client.replaceNode({ node, by: by ?? '' });
     const label = `node ${nodeId} (${name})`;
-    process.stdout.write(`${label}: the replicas of ${slots} slots are made anew elsewhere\n`);
+    process.stdout.write(`${label}: rebuilding the replicas of ${plural(slots, 'slot')} on other nodes\n`);
     if (!options.wait) return;
     await waitUntilReplaced(client, nodeId, options.timeout);
-    process.stdout.write(`no slot counts on ${label} any more\n`);
+    process.stdout.write(`${label} replaced; no slot depends on it\n`);
   });
 }
 
@@ -104,7 +111,7 @@ async function printResolvedNode(
 ): Promise<void> {
   if (!/^(id:)?\d+$/.test(selector)) return;
   const { nodeId, name } = await resolveNode(client, selector, expectedState);
-  process.stderr.write(`${selector} is node ${nodeId} (${name})\n`);
+  process.stderr.write(`${selector} refers to node ${nodeId} (${name})\n`);
 }
 
 export async function resolveNode(
@@ -125,13 +132,15 @@ async function waitUntilReplaced(client: AdminClient, nodeId: number, timeoutSec
     const slots = nodes.find((node) => node.nodeId === nodeId)?.slots ?? 0;
     return slots === 0
       ? undefined
-      : `${slots} slots count on the node still (talus status says what they wait for)`;
+      : `the node is still a member of ${plural(slots, 'slot')} (run \`talus status\` for details)`;
   };
   for (;;) {
     const remaining = await client.listNodes().then(describeRemaining, tolerateUnavailable);
     if (remaining === undefined) return;
     if (env.monotonicMs() >= deadlineMs)
-      throw new Error(`after ${timeoutSeconds} seconds: ${remaining}; the change goes on`);
+      throw new Error(
+        `timed out after ${plural(timeoutSeconds, 'second')}: ${remaining}; the replacement continues in the background`,
+      );
     await pause(env, POLL_MS);
   }
 }

@@ -8,6 +8,7 @@ import type { AdminClient } from '../../rpc/admin/admin-client.js';
 import type { AdminOperation } from '../../rpc/admin/admin-wire.js';
 import { pause, silentLog } from '../../runtime/env.js';
 import { systemEnv } from '../../runtime/system-env.js';
+import { plural } from '../../util/plural.js';
 import {
   addClientOptions,
   formatTable,
@@ -27,20 +28,29 @@ const BAR_WIDTH = 30;
 
 export function addWaitOptions(command: Command): Command {
   return addClientOptions(command)
-    .option('--wait', 'until it is done, with its progress')
-    .option('--timeout <seconds>', 'wait no longer', integerOption('--timeout', 1), TIMEOUT_SECONDS);
+    .option('--wait', 'wait for the operation to finish and show its progress')
+    .option(
+      '--timeout <seconds>',
+      'maximum time to wait with --wait',
+      integerOption('--timeout', 1),
+      TIMEOUT_SECONDS,
+    );
 }
 
 export function registerOperations(program: Command): void {
-  addWaitOptions(program.command('rebalance').description('spread the copies of slots evenly over the nodes'))
-    .option('--dry-run', 'only show what would be moved')
+  addWaitOptions(program.command('rebalance').description('spread replicas evenly across the nodes'))
+    .option('--dry-run', 'print the planned moves without making them')
     .action(rebalance);
-  const operation = program.command('operation').description('what drain, move and rebalance have begun');
-  addClientOptions(operation.command('list').description('list those that run, and the newest that ended'))
-    .option('--json', 'one JSON document')
+  const operation = program
+    .command('operation')
+    .description('manage long-running operations, such as drain, move and rebalance');
+  addClientOptions(operation.command('list').description('list running and recently finished operations'))
+    .option('--json', 'print output as JSON')
     .action(list);
   addClientOptions(
-    operation.command('cancel <id>').description('begin no further move; copies on their way arrive'),
+    operation
+      .command('cancel <id>')
+      .description('cancel an operation; replica moves that have already started will complete'),
   ).action(async (id: string, options: Readonly<Record<string, unknown>>) => {
     const operationId = integerOption('id', 1)(id);
     const cancelled = await withAdminClient(options, (client) => client.cancelOperation(operationId));
@@ -63,7 +73,9 @@ export async function reportOperation(
   while (latest.state === 'running') {
     if (env.monotonicMs() >= deadlineMs) {
       progress.end();
-      throw new Error(`after ${timeout} seconds: ${formatOperation(latest)}; it goes on`);
+      throw new Error(
+        `timed out after ${plural(timeout, 'second')}: ${formatOperation(latest)}; the operation continues in the background`,
+      );
     }
     await pause(env, POLL_MS);
     // While PM is away the command goes on waiting: another PM continues the operation.
@@ -76,14 +88,14 @@ export async function reportOperation(
   }
   progress.end();
   process.stdout.write(`${formatOperation(latest)}\n`);
-  if (latest.state !== 'done') throw new Error(`operation ${latest.id} was ${latest.state}`);
+  if (latest.state !== 'done') throw new Error(`operation ${latest.id} did not complete (${latest.state})`);
 }
 
 async function rebalance(options: WaitOptions & { readonly dryRun?: boolean }): Promise<void> {
   await withAdminClient(options, async (client) => {
     const { moves, operation } = await client.rebalance({ dryRun: options.dryRun === true });
     if (moves.length === 0) {
-      process.stdout.write('nothing to move: the nodes hold about equally much\n');
+      process.stdout.write('nothing to move: the cluster is already balanced\n');
       return;
     }
     if (options.dryRun) {
@@ -112,14 +124,14 @@ async function list(options: Readonly<Record<string, unknown>>): Promise<void> {
     new Date(startedAtMs).toISOString().replace(/\.\d+Z$/, 'Z'),
     text,
   ]);
-  process.stdout.write(`${formatTable(['ID', 'STATE', 'COPIES', 'BEGUN', 'WHAT'], rows)}\n`);
+  process.stdout.write(`${formatTable(['ID', 'STATE', 'PROGRESS', 'STARTED', 'DESCRIPTION'], rows)}\n`);
 }
 
 function formatOperation(operation: AdminOperation): string {
   const { id, state, text, copies, copiesLeft } = operation;
-  const noun = isSplitOrMerge(operation) ? 'slots' : 'copies';
-  const remaining = state === 'running' ? `: ${copiesLeft} of ${copies} ${noun} left` : '';
-  return `operation ${id}, ${text}: ${state}${remaining}`;
+  const noun = isSplitOrMerge(operation) ? 'slot' : 'replica';
+  const remaining = state === 'running' ? `, ${copiesLeft} of ${plural(copies, noun)} remaining` : '';
+  return `operation ${id} (${text}): ${state}${remaining}`;
 }
 
 /** True for operations that split or merge slots, and move no copies. */
@@ -134,13 +146,14 @@ class OperationProgress {
   show(operation: AdminOperation, nowMs: number): void {
     const { copies, copiesLeft, keys = 0, keysLeft = 0, bytes = 0, bytesLeft = 0, startedAtMs } = operation;
     const done = Math.max(0, copies - copiesLeft);
-    const summary = `${done} of ${copies} ${isSplitOrMerge(operation) ? 'slots' : 'copies moved'}`;
+    const summary = `${done} of ${isSplitOrMerge(operation) ? plural(copies, 'slot') : `${plural(copies, 'replica')} moved`}`;
     if (!process.stderr.isTTY) return this.printIfChanged(summary);
     // Slots differ in size, so the share of bytes is shown where it is known.
     const fraction = bytes > 0 ? fractionDone(bytes, bytesLeft) : fractionDone(copies, copiesLeft);
     const secondsLeft = Math.round(((nowMs - startedAtMs) / 1000) * (1 / fraction - 1));
     const estimate = fraction > 0 && fraction < 1 ? `, about ${secondsLeft} s left` : '';
-    const size = bytes > 0 ? `, ${keysLeft} of ${keys} keys and ${mebibytes(bytesLeft)} MiB to go` : '';
+    const size =
+      bytes > 0 ? `, ${keysLeft} of ${plural(keys, 'key')} and ${mebibytes(bytesLeft)} MiB remaining` : '';
     const bar = '#'.repeat(Math.round(fraction * BAR_WIDTH)).padEnd(BAR_WIDTH);
     process.stderr.write(`\r\x1b[K[${bar}] ${summary}${size}${estimate}`);
   }

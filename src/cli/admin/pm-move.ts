@@ -19,13 +19,22 @@ const ADDRESSES_PRINTED_MAX = 3;
 export function registerPmMove(pm: Command): void {
   const command = pm
     .command('move')
-    .description('move the manager and its metadata into the nodes, or to a PM process, while clients work')
-    .option('--to-nodes', 'into the nodes, which all need manager: true')
-    .option('--to-pm <file>', 'to the PM that this YAML file configures; start that PM afterwards')
-    .option('--dry-run', 'only say whether it can be done, and which settings would differ');
+    .description(
+      'migrate the placement manager and its metadata into the nodes or to a separate PM process, without interrupting clients',
+    )
+    .option('--to-nodes', 'migrate to the built-in PM; all nodes must be configured with manager: true')
+    .option(
+      '--to-pm <file>',
+      'migrate to the PM process configured by this YAML file; start that process afterwards',
+    )
+    .option(
+      '--dry-run',
+      'only check whether the migration is possible, and list the settings that would differ',
+    );
   addClientOptions(command).action(
     async ({ toNodes = false, toPm, dryRun = false, ...flags }: MoveOptions) => {
-      if (toNodes === (toPm !== undefined)) throw new Error('expected either --to-nodes or --to-pm <file>');
+      if (toNodes === (toPm !== undefined))
+        throw new Error('specify exactly one of --to-nodes and --to-pm <file>');
       const config =
         toPm === undefined ? undefined : loadConfig(pmConfigSchema, { file: toPm, env: process.env });
       const source = await resolveClientOptions(flags);
@@ -43,29 +52,31 @@ function outcomeLines(
   file: string | undefined,
 ): readonly string[] {
   const cluster = `cluster ${state.cluster.clusterId}`;
-  const startHint = file === undefined ? [] : [`If that PM doesn't run yet: talus pm --config ${file}`];
-  if (kind === 'there') return [`${cluster}: the metadata is with ${description} already`, ...startHint];
+  const startHint =
+    file === undefined ? [] : [`If that PM is not running yet, start it with: talus pm --config ${file}`];
+  if (kind === 'there')
+    return [`${cluster}: the metadata has already been migrated to ${description}`, ...startHint];
   if (kind === 'possible')
-    return [`${cluster}: the metadata can move to ${description}; nothing was changed`];
-  const moved = `${cluster}, ${formatCount(state.nodes.length, 'node')}: the metadata has moved to ${description}`;
+    return [`${cluster}: the metadata can be migrated to ${description} (dry run, nothing was changed)`];
+  const moved = `${cluster} (${formatCount(state.nodes.length, 'node')}): migrated the metadata to ${description}`;
   if (file !== undefined)
     return [
       moved,
-      'The old manager decides nothing any more; if it is a PM process, stop it.',
-      `Start the new one now, and the nodes find it: talus pm --config ${file}`,
+      'The old PM is no longer active. If it is a separate process, stop it.',
+      `Start the new PM now; the nodes will connect to it automatically: talus pm --config ${file}`,
     ];
   const addresses = managerAddresses(state.nodes).slice(0, ADDRESSES_PRINTED_MAX).join(',');
   return [
     moved,
-    'The old PM decides nothing any more: stop it.',
-    `Commands and new nodes ask any node from now on: --pm ${addresses}`,
+    'The old PM is no longer active. Stop its process.',
+    `Admin commands and new nodes can now connect to any node: --pm ${addresses}`,
   ];
 }
 
 function differenceLines({ kind, differences }: MigrationReport): readonly string[] {
   if (kind === 'there' || differences.length === 0) return [];
   return [
-    'These settings are in configuration files, and differ:',
+    'The following settings come from configuration files and differ between the old and the new PM:',
     ...differences.map((line) => `  ${line}`),
   ];
 }

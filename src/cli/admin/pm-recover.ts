@@ -8,6 +8,7 @@ import { loadSecurityFromSettings } from '../../rpc/security/credentials.js';
 import { addConfigOptions, collectListOption, loadConfig } from '../../runtime/config.js';
 import { silentLog } from '../../runtime/env.js';
 import { systemEnv } from '../../runtime/system-env.js';
+import { plural } from '../../util/plural.js';
 import { localCredentialsFor } from '../common/local-credentials.js';
 
 interface RecoverOptions extends Readonly<Record<string, unknown>> {
@@ -25,24 +26,21 @@ async function recoverInNodes(config: PmConfig, request: RecoverRequest): Promis
     systemEnv(silentLog),
   );
   process.stdout.write(
-    `cluster ${topology.clusterId}: ${node.name} begins the placement manager anew, with ${topology.nodes.length} nodes\n`,
+    `cluster ${topology.clusterId}: reinitializing the placement manager on ${node.name} with ${plural(topology.nodes.length, 'node')}\n`,
   );
 }
 
 export function registerPmRecover(pm: Command): void {
   const command = pm
     .command('recover')
-    .description('found lost metadata anew from what the nodes keep of it; then start PM')
+    .description('rebuild lost PM metadata from the topology stored on the nodes; start PM afterwards')
     .requiredOption(
       '--from-nodes <host:port,...>',
-      'peer port of a node, which names the others (9421 for the first)',
+      'peer address of at least one node; the other nodes are discovered from it (default peer port: 9421)',
       collectListOption,
     )
-    .option('--without <node,...>', 'nodes that are lost for good and need not answer', collectListOption)
-    .option(
-      '--in-nodes',
-      'the nodes carry the placement manager (manager: true): one of them begins it anew',
-    );
+    .option('--without <node,...>', 'permanently lost nodes to skip', collectListOption)
+    .option('--in-nodes', 'recover the built-in PM (manager: true) by reinitializing it on one of the nodes');
   addConfigOptions(command, pmConfigSchema).action(
     async ({ fromNodes, without = [], inNodes = false, ...flags }: RecoverOptions) => {
       // A PM's file has credentials of its own.
@@ -57,7 +55,7 @@ export function registerPmRecover(pm: Command): void {
       const { recoverMetadata } = await import('../../pm/recover-metadata.js');
       const { cluster, nodes, tables } = await recoverMetadata(config, { fromNodes, without });
       process.stdout.write(
-        `cluster ${cluster.clusterId}: metadata of ${nodes.length} nodes and ${tables.length} tables founded anew; start PM now\n`,
+        `cluster ${cluster.clusterId}: rebuilt the metadata of ${plural(nodes.length, 'node')} and ${plural(tables.length, 'table')}; you can now start PM\n`,
       );
     },
   );

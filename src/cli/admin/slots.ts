@@ -19,21 +19,21 @@ interface SplitOptions extends WaitOptions {
 }
 
 export function registerSlot(program: Command): void {
-  const slot = program.command('slot').description('act on one slot');
+  const slot = program.command('slot').description('manage individual slots (shards)');
   addClientOptions(
     slot
       .command('recover <table> [slot]')
       .description(
-        'go on without a majority that is lost for good; without a number, all slots without leader',
+        'force a slot that has permanently lost quorum to continue from a surviving replica (default: all slots without a leader)',
       ),
   )
-    .option('--unsafe', 'writes that only the lost copies had are lost')
-    .option('--yes', 'really; else it is only shown')
+    .option('--unsafe', 'accept that writes stored only on the lost replicas will be lost')
+    .option('--yes', 'perform the recovery; without this flag, only print what would happen')
     .action(recover);
   addWaitOptions(
     slot
       .command('move <table> <slot> <from> <to>')
-      .description("move a node's copy of a slot to another node"),
+      .description('move a replica of a slot from one node to another'),
   ).action((table: string, slotText: string, fromNode: string, toNode: string, options: WaitOptions) =>
     withAdminClient(options, async (client) => {
       const request = { table, slot: integerOption('slot', 0)(slotText), fromNode, toNode };
@@ -42,7 +42,7 @@ export function registerSlot(program: Command): void {
   );
   registerSplitAndMerge(slot);
   addClientOptions(
-    slot.command('transfer <table> <slot> <node>').description('make a node lead a slot'),
+    slot.command('transfer <table> <slot> <node>').description('transfer the leadership of a slot to a node'),
   ).action(
     async (table: string, slotText: string, nodeText: string, options: Readonly<Record<string, unknown>>) => {
       const slotNumber = integerOption('slot', 0)(slotText);
@@ -50,18 +50,19 @@ export function registerSlot(program: Command): void {
         // The id is sent, as PMs of earlier versions take no names.
         const { nodeId: toNodeId, name } = await resolveNode(client, nodeText, 'alive');
         const { fromNodeId } = await client.transferLeader({ table, slot: slotNumber, toNodeId });
-        const outcome = fromNodeId === toNodeId ? 'already led by' : `led by node ${fromNodeId}, now by`;
-        process.stdout.write(`slot ${slotNumber} of ${table}: ${outcome} node ${toNodeId} (${name})\n`);
+        const outcome =
+          fromNodeId === toNodeId ? 'already led by' : `leadership transferred from node ${fromNodeId} to`;
+        process.stdout.write(`slot ${slotNumber} of table ${table}: ${outcome} node ${toNodeId} (${name})\n`);
       });
     },
   );
 }
 
 function registerSplitAndMerge(slot: Command): void {
-  addWaitOptions(slot.command('split <table> <slot>').description('make two slots of one'))
+  addWaitOptions(slot.command('split <table> <slot>').description('split a slot in two'))
     .option(
-      '--at <place>',
-      'the first hash slot of the new one, or in a table by range its first key (default: the middle)',
+      '--at <split-point>',
+      'first hash slot of the new slot or, in a range-partitioned table, its first key (default: the midpoint)',
     )
     .action((table: string, slotText: string, { at = '', ...options }: SplitOptions) =>
       withAdminClient(options, async (client) => {
@@ -72,7 +73,7 @@ function registerSplitAndMerge(slot: Command): void {
       }),
     );
   addWaitOptions(
-    slot.command('merge <table> <slot>').description('make one slot of it and the one whose keys follow'),
+    slot.command('merge <table> <slot>').description('merge a slot with the next slot in key order'),
   ).action((table: string, slotText: string, options: WaitOptions) =>
     withAdminClient(options, async (client) => {
       const request = { table, slot: integerOption('slot', 0)(slotText) };
@@ -84,15 +85,15 @@ function registerSplitAndMerge(slot: Command): void {
 /** Always shows first what may be lost, which is known only now. */
 async function recover(table: string, slotText: string | undefined, options: RecoverOptions): Promise<void> {
   if (table === MANAGER_TABLE)
-    throw new Error("the placement manager's metadata is recovered with `talus pm recover --in-nodes`");
+    throw new Error("to recover the placement manager's metadata, use `talus pm recover --in-nodes`");
   if (!options.unsafe)
     throw new Error(
-      'what only the lost copies held would be gone: repeat with --unsafe, and see what it says',
+      'recovery discards writes that only the lost replicas stored: run again with --unsafe to see what would be lost',
     );
   const failures = await withAdminClient(options, async (client) => {
     const slots =
       slotText === undefined ? await slotsWithoutQuorum(client, table) : [integerOption('slot', 0)(slotText)];
-    if (slots.length === 0) throw new Error(`each slot of ${table} has a leader: nothing is to be recovered`);
+    if (slots.length === 0) throw new Error(`nothing to recover: every slot of table ${table} has a leader`);
     const errors: string[] = [];
     for (const slot of slots) {
       const text = await client.recoverSlot({ table, slot, dryRun: !options.yes }).then(
@@ -108,10 +109,10 @@ async function recover(table: string, slotText: string | undefined, options: Rec
   if (failures.length > 0) process.stderr.write(`${failures.join('\n')}\n`);
   if (!options.yes)
     throw new Error(
-      'nothing was changed. If the other nodes are lost for good, repeat with --yes; never start them again with their folders',
+      'dry run, nothing was changed. If the other nodes are permanently lost, run again with --yes, and never restart those nodes with their old data directories',
     );
   process.stdout.write(
-    'talus status shows them with a leader within seconds, and copies come as there are machines\n',
+    'The recovered slots should have a leader within seconds; check with `talus status`. Replicas are added as hosts become available.\n',
   );
 }
 

@@ -9,6 +9,7 @@ import type { AdminClient } from '../../rpc/admin/admin-client.js';
 import type { AdminSlot } from '../../rpc/admin/admin-wire.js';
 import { pause, silentLog } from '../../runtime/env.js';
 import { systemEnv } from '../../runtime/system-env.js';
+import { plural } from '../../util/plural.js';
 import {
   addClientOptions,
   integerOption,
@@ -25,14 +26,21 @@ const TIMEOUT_SECONDS = 600;
 const POLL_MS = 500;
 /** Slots that the message of a time-out names. */
 const SLOTS_LISTED_MAX = 8;
-const UNAVAILABLE_SUFFIX = 'which is down or damaged';
+const UNAVAILABLE_SUFFIX = 'down or corrupt';
 
 export function registerTableReplicas(table: Command): void {
   addClientOptions(
-    table.command('replicas <name> <number>').description('give each slot of a table 1, 3, 5 or 7 replicas'),
+    table
+      .command('replicas <name> <number>')
+      .description('set the number of replicas per slot to 1, 3, 5 or 7'),
   )
-    .option('--wait', 'until every slot has exactly these')
-    .option('--timeout <seconds>', 'wait no longer', integerOption('--timeout', 1), TIMEOUT_SECONDS)
+    .option('--wait', 'wait until every slot has exactly this many replicas')
+    .option(
+      '--timeout <seconds>',
+      'maximum time to wait with --wait',
+      integerOption('--timeout', 1),
+      TIMEOUT_SECONDS,
+    )
     .action(setReplicaCount);
 }
 
@@ -42,12 +50,12 @@ async function setReplicaCount(name: string, numberText: string, options: Replic
     const table = await client.updateTable({ name, replicas });
     if (table.replicas < replicas)
       process.stderr.write(
-        `there are machines for ${table.replicas} of ${replicas}: the others come with more\n`,
+        `there are only enough hosts for ${table.replicas} of ${replicas} replicas; the rest will be added when more hosts join\n`,
       );
     if (options.wait) await waitForReplicas(client, name, replicas, options.timeout);
   });
-  const state = options.wait ? 'every slot has them' : 'the slots are changing';
-  process.stdout.write(`table ${name}: ${replicas} replicas desired, ${state}\n`);
+  const state = options.wait ? 'all slots have been updated' : 'slots are being updated in the background';
+  process.stdout.write(`table ${name}: replica count set to ${replicas}; ${state}\n`);
 }
 
 /** Waits until all slots have their replicas. While PM is away it goes on waiting, as the decision is saved. */
@@ -70,7 +78,9 @@ async function waitForReplicas(
       process.stderr.write(`waiting: ${remaining}\n`);
     previous = remaining;
     if (env.monotonicMs() >= deadlineMs)
-      throw new Error(`after ${timeoutSeconds} seconds: ${remaining}; the change goes on in the background`);
+      throw new Error(
+        `timed out after ${plural(timeoutSeconds, 'second')}: ${remaining}; the change continues in the background`,
+      );
     await pause(env, POLL_MS);
   }
 }
@@ -80,13 +90,14 @@ function describeRemaining(slots: readonly AdminSlot[], replicas: number): strin
   const isPending = ({ asWished: asDesired, wishedNodeIds: desiredNodeIds }: AdminSlot): boolean =>
     !asDesired || desiredNodeIds.length !== replicas;
   const pending = slots.filter(isPending);
-  if (pending.length > 0) return `${pending.length} slots are not changed yet (${formatSlotList(pending)})`;
+  if (pending.length > 0)
+    return `${plural(pending.length, 'slot')} not updated yet (${formatSlotList(pending)})`;
   const underReplicated = slots.filter(({ missingNodeIds = [] }) => missingNodeIds.length > 0);
   if (underReplicated.length === 0) return undefined;
   const nodes = [...new Set(underReplicated.flatMap(({ missingNodeIds = [] }) => missingNodeIds))].sort(
     (a, b) => a - b,
   );
-  return `${underReplicated.length} slots (${formatSlotList(underReplicated)}) lack the copies of node ${nodes.join(' and ')}, ${UNAVAILABLE_SUFFIX}`;
+  return `${plural(underReplicated.length, 'slot')} (${formatSlotList(underReplicated)}) missing replicas on ${nodes.length === 1 ? 'node' : 'nodes'} ${nodes.join(' and ')} (${UNAVAILABLE_SUFFIX})`;
 }
 
 function formatSlotList(slots: readonly AdminSlot[]): string {

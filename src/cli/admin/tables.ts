@@ -33,16 +33,16 @@ interface CreateOptions extends PasswordSource {
 const STDIN = '-';
 
 export function registerTable(program: Command): void {
-  const table = program.command('table').description('create, list, change and drop tables');
+  const table = program.command('table').description('create, list, modify and drop tables');
   registerCreate(table);
   registerTableReplicas(table);
   registerSlots(table);
   registerPassword(table);
   addClientOptions(table.command('list').description('list tables'))
-    .option('--json', 'one JSON document')
+    .option('--json', 'print output as JSON')
     .action(list);
-  addClientOptions(table.command('drop <name>').description('drop a table and its data, for good'))
-    .option('--yes', 'really')
+  addClientOptions(table.command('drop <name>').description('permanently delete a table and its data'))
+    .option('--yes', 'confirm the deletion')
     .action(drop);
 }
 
@@ -50,29 +50,33 @@ function registerCreate(table: Command): void {
   addClientOptions(table.command('create <name>').description('create a table'))
     .option(
       '--slots <number>',
-      'least slots, 1 to 16384 (default 1): it is split as it grows',
+      'minimum number of slots, from 1 to 16384; slots are split automatically as the table grows (default: 1)',
       integerOption('--slots', 1),
     )
     .option(
       '--by <hash|range>',
-      'range: keys lie in the order of their names; it begins with one slot and is split as it grows',
+      'how keys are partitioned; a range table keeps keys in sorted order, starts with one slot and is split as it grows',
       'hash',
     )
     .option(
       '--replicas <number>',
-      '1, 3, 5 or 7 (default 3, or what the nodes allow)',
+      'number of replicas per slot: 1, 3, 5 or 7 (default: 3, or fewer if there are not enough nodes)',
       integerOption('--replicas', 1),
     )
-    .option('--mode <quorum|async>', 'when a write is answered', 'quorum')
-    .option('--password-file <file>', 'file that holds the password')
-    .option('--password-prompt', 'ask for the password')
+    .option(
+      '--mode <quorum|async>',
+      'when writes are acknowledged: after a majority of replicas has synced them (quorum), or after the leader has written them (async)',
+      'quorum',
+    )
+    .option('--password-file <file>', "path to a file that contains the table's password")
+    .option('--password-prompt', 'prompt for the password')
     .action(create);
 }
 
 function registerSlots(table: Command): void {
   const command = table
     .command('slots <name> <number>')
-    .description('split or merge slots of a table until it has so many, while clients go on');
+    .description('split or merge slots until the table has the given number, without interrupting clients');
   addWaitOptions(command).action((name: string, numberText: string, options: WaitOptions) =>
     withAdminClient(options, async (client) => {
       const slots = integerOption('number', 1)(numberText);
@@ -84,11 +88,16 @@ function registerSlots(table: Command): void {
 function registerPassword(table: Command): void {
   const command = table
     .command('password <name>')
-    .description('give a table another password: the one before stays valid until --drop-old');
+    .description(
+      "set or rotate a table's password; the previous password remains valid until you run --drop-old",
+    );
   addClientOptions(command)
-    .option('--password-file <file>', 'file that holds the new password (default: standard input)')
-    .option('--password-prompt', 'ask for the new password')
-    .option('--drop-old', 'only the newest password is valid from now on; alone, no new one is set')
+    .option(
+      '--password-file <file>',
+      'path to a file that contains the new password (default: standard input)',
+    )
+    .option('--password-prompt', 'prompt for the new password')
+    .option('--drop-old', 'revoke the previous password; if used alone, no new password is set')
     .action(setPassword);
 }
 
@@ -107,10 +116,10 @@ async function setPassword(name: string, options: PasswordOptions): Promise<void
     client.setTablePassword({ name, password, dropOld }),
   );
   const oldPasswordStatus = table.olderPasswordValid
-    ? `the one before stays valid until: talus table password ${name} --drop-old`
-    : 'no other is valid';
+    ? `the previous password remains valid until you run: talus table password ${name} --drop-old`
+    : 'no other password is valid';
   process.stdout.write(
-    `table ${name} ${hasNewPassword ? 'has the new password' : 'keeps its newest password'}; ${oldPasswordStatus}\n`,
+    `table ${name}: ${hasNewPassword ? 'new password set' : 'current password kept'}; ${oldPasswordStatus}\n`,
   );
 }
 
@@ -130,7 +139,7 @@ async function create(name: string, options: CreateOptions): Promise<void> {
   );
   if (byRange && !created.byRange)
     throw new Error(
-      `table ${name} was made by hash: PM is of a version that knows no others. Drop it, and upgrade PM`,
+      `table ${name} was created with hash partitioning, because this PM version does not support range partitioning: drop the table and upgrade PM`,
     );
   process.stdout.write(
     `table ${created.name} created: ${formatCount(created.slots, 'slot')} x ${formatReplicaCount(created)}\n`,
@@ -151,16 +160,19 @@ async function list(options: Readonly<Record<string, unknown>>): Promise<void> {
       ? `${table.replicas} of ${table.replicasWanted}`
       : table.replicas,
     formatEnumName(table.mode),
-    table.passwordProtected ? (table.olderPasswordValid ? 'two' : 'yes') : 'no',
+    table.passwordProtected ? (table.olderPasswordValid ? 'rotating' : 'yes') : 'no',
     table.byRange ? 'range' : 'hash',
   ]);
   process.stdout.write(
-    `${formatTable(['ID', 'NAME', 'SLOTS', 'REPLICAS', 'MODE', 'PASSWORD', 'BY'], rows)}\n`,
+    `${formatTable(['ID', 'NAME', 'SLOTS', 'REPLICAS', 'MODE', 'PASSWORD', 'PARTITIONING'], rows)}\n`,
   );
 }
 
 async function drop(name: string, options: Readonly<Record<string, unknown>>): Promise<void> {
-  if (!options.yes) throw new Error(`table ${name} and its data would be gone for good: repeat with --yes`);
+  if (!options.yes)
+    throw new Error(
+      `this would permanently delete table ${name} and its data: run again with --yes to confirm`,
+    );
   await withAdminClient(options, (client) => client.dropTable(name));
   process.stdout.write(`table ${name} dropped\n`);
 }
@@ -168,24 +180,25 @@ async function drop(name: string, options: Readonly<Record<string, unknown>>): P
 /** The password; empty: none. It is never taken from the command's arguments, which every user of the machine can read. */
 async function readPassword(options: PasswordSource): Promise<string> {
   const password = await readPasswordSource(options);
-  if (password === '') throw new Error('the password is empty');
+  if (password === '') throw new Error('the password must not be empty');
   return password ?? '';
 }
 
 async function readPasswordSource(options: PasswordSource): Promise<string | undefined> {
   if (options.passwordFile !== undefined) {
     if (options.passwordFile !== STDIN) return readSecretFile(options.passwordFile);
-    return decodeSecret(await buffer(process.stdin), 'the standard input');
+    return decodeSecret(await buffer(process.stdin), 'standard input');
   }
   if (!options.passwordPrompt) return undefined;
-  const first = await promptHidden('password: ');
-  if (first !== (await promptHidden('again: '))) throw new Error('the two passwords differ');
+  const first = await promptHidden('Password: ');
+  if (first !== (await promptHidden('Confirm password: '))) throw new Error('the passwords do not match');
   return first;
 }
 
 /** Reads a line without showing it. */
 async function promptHidden(question: string): Promise<string> {
-  if (!process.stdin.isTTY) throw new Error('--password-prompt needs a terminal; use --password-file');
+  if (!process.stdin.isTTY)
+    throw new Error('--password-prompt requires a terminal; use --password-file instead');
   process.stderr.write(question);
   const silent = new Writable({ write: (_chunk, _encoding, done) => done() });
   const readline = createInterface({ input: process.stdin, output: silent, terminal: true });

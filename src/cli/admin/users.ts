@@ -5,8 +5,8 @@ import type { Command } from 'commander';
 import { addClientOptions, withAdminClient } from '../common/admin-client.js';
 
 export function registerUser(program: Command): void {
-  const user = program.command('user').description('remove users that ACL SETUSER made');
-  const description = "remove a user; 'default': give the default user its rights back";
+  const user = program.command('user').description('manage users created with ACL SETUSER');
+  const description = "delete a user; for 'default', reset the default user's permissions instead";
   addClientOptions(user.command('drop <name>').description(description)).action(drop);
 }
 

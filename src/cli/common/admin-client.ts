@@ -42,11 +42,18 @@ const clientSchema = z.object({
 
 export function addClientOptions(command: Command): Command {
   return command
-    .option('--pm <host:port,...>', 'where PM listens (default 127.0.0.1:9300, TALUS_PM)', collectListOption)
-    .option('--cluster-token-file <file>', 'file that holds the cluster token (or TALUS_CLUSTER_TOKEN)')
-    .option('--tls-cert-file <file>', 'PEM certificate to show')
-    .option('--tls-key-file <file>', 'PEM key of the certificate')
-    .option('--tls-ca-file <file>', "PEM certificate of the cluster's authority");
+    .option(
+      '--pm <host:port,...>',
+      'placement manager (PM) addresses (default: 127.0.0.1:9300; env: TALUS_PM)',
+      collectListOption,
+    )
+    .option(
+      '--cluster-token-file <file>',
+      'path to the cluster token file (or set TALUS_CLUSTER_TOKEN to the token)',
+    )
+    .option('--tls-cert-file <file>', 'path to the TLS client certificate (PEM)')
+    .option('--tls-key-file <file>', 'path to the TLS client key (PEM)')
+    .option('--tls-ca-file <file>', "path to the cluster's CA certificate (PEM)");
 }
 
 /** How to reach the PM that the options and the environment name, or else the cluster that this machine belongs to, or that of `npm start`. */
@@ -119,7 +126,7 @@ export function tolerateUnavailable(error: unknown): string {
 export function integerOption(name: string, min: number): (text: string) => number {
   return (text) => {
     if (/^\d+$/.test(text) && Number(text) >= min) return Number(text);
-    throw new Error(`${name}: ${JSON.stringify(text)} is not valid, expected an integer, at least ${min}`);
+    throw new Error(`${name}: ${JSON.stringify(text)} is not valid, expected an integer of at least ${min}`);
   };
 }
 

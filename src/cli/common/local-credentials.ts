@@ -49,7 +49,7 @@ export async function localCredentialsFor(addresses: readonly string[], options:
 /** A broken node.yaml on this machine must not block commands that are meant for another cluster. */
 export function tryFindLocalMembership(): Promise<LocalMembership | undefined> {
   return findLocalMembership().catch((error: Error) => {
-    process.stderr.write(`talus: ignoring the keys of the node on this machine: ${error.message}\n`);
+    process.stderr.write(`talus: ignoring the local node's credentials: ${error.message}\n`);
     return undefined;
   });
 }

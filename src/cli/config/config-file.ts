@@ -22,7 +22,7 @@ export async function planConfigFile(
   const isNew = !existsSync(path);
   const document = parseDocument(isNew ? '' : normalizeWhitespace(decodeText(await readFile(path))));
   // The process itself would report this, but for a file that it did not write.
-  if (document.errors.length > 0) throw new Error(`${path}: not YAML: ${document.errors[0]!.message}`);
+  if (document.errors.length > 0) throw new Error(`${path}: invalid YAML: ${document.errors[0]!.message}`);
   for (const [key, value] of Object.entries(isNew ? { ...initialDefaults, ...settings } : settings)) {
     if (value === undefined) document.delete(key);
     else document.set(key, value);

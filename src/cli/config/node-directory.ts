@@ -152,11 +152,11 @@ export async function detectAddress(config: NodeConfig, notes: string[]): Promis
   const current = withCurrentAddress(config);
   if (current.advertiseHost !== advertiseHost)
     notes.push(
-      `the address of this machine has changed: announcing ${current.advertiseHost} instead of ${advertiseHost}`,
+      `this machine's address has changed: advertising ${current.advertiseHost} instead of ${advertiseHost}`,
     );
   else if (!isLocal)
     notes.push(
-      `advertise-host ${advertiseHost} is not an address of this machine: if the machine has moved, correct it in node.yaml`,
+      `advertise-host ${advertiseHost} is not an address of this machine: if the address has changed, update node.yaml`,
     );
   return current;
 }

@@ -10,6 +10,7 @@ import { expandPath } from '../../runtime/config-parsing.js';
 import { setPrivateUmask } from '../../runtime/directory-permissions.js';
 import { pause, silentLog } from '../../runtime/env.js';
 import { systemEnv } from '../../runtime/system-env.js';
+import { plural } from '../../util/plural.js';
 import { addClientOptions, integerOption, withAdminClient } from '../common/admin-client.js';
 import { ProgressLine } from '../common/progress-line.js';
 
@@ -31,25 +32,32 @@ const MIB = 1 << 20;
 export function registerBackup(program: Command): void {
   addClientOptions(
     program
-      .command('backup <where>')
+      .command('backup <location>')
       .description(
-        'copy tables, as they are at one moment, into a folder or to s3://bucket/path; again: what is new',
+        'save a consistent backup of tables to a directory or to s3://bucket/path; later backups to the same location are incremental',
       ),
   )
-    .option('--tables <name,...>', 'only these (default: all)', collectListOption)
-    .option('--every <seconds>', 'go on, so that any moment can be restored', integerOption('--every', 1))
-    .option('--full', 'read everything anew')
+    .option('--tables <name,...>', 'tables to back up (default: all tables)', collectListOption)
+    .option(
+      '--every <seconds>',
+      'keep running and take a backup at this interval, for point-in-time recovery',
+      integerOption('--every', 1),
+    )
+    .option('--full', 'take a full backup instead of an incremental one')
     .option(
       '--keep-days <days>',
-      'forget what only serves to restore older moments',
+      'delete backup data that is only needed to restore to a time more than this many days ago',
       integerOption('--keep-days', 1),
     )
     .action(backup);
   program
-    .command('restore <where>')
-    .description('make a cluster of one node out of a backup, in a new folder')
-    .requiredOption('--data-dir <folder>', 'empty, or not there yet')
-    .option('--to <time>', 'as it was then, for example 2026-12-21T14:30:00Z (default: the last backup)')
+    .command('restore <location>')
+    .description('restore a backup into a new data directory, as a single-node cluster')
+    .requiredOption('--data-dir <dir>', 'directory to restore into; must be empty or not exist')
+    .option(
+      '--to <time>',
+      'point in time to restore to, for example 2026-12-21T14:30:00Z (default: the latest backup)',
+    )
     .action(restoreBackup);
 }
 
@@ -91,14 +99,14 @@ async function backUpWithProgress(
 ): Promise<void> {
   const progressLine = new ProgressLine(request.env);
   const formatProgress = ({ slots, slotsDone, bytes }: BackupProgress): string =>
-    `${slotsDone} of ${slots} slots, ${(bytes / MIB).toFixed(2)} MiB`;
+    `${slotsDone} of ${plural(slots, 'slot')}, ${(bytes / MIB).toFixed(2)} MiB`;
   try {
     const result = await backUp({
       ...request,
       progress: (progress) => progressLine.update(() => formatProgress(progress)),
     });
     process.stdout.write(
-      `backed up until ${new Date(result.throughMs).toISOString()}: ${formatProgress(result)} new\n`,
+      `backup completed as of ${new Date(result.throughMs).toISOString()}: ${formatProgress(result)} of new data\n`,
     );
   } finally {
     progressLine.clear();
@@ -118,17 +126,19 @@ async function restoreBackup(location: string, { dataDir, to }: RestoreOptions):
   const listContents = async (): Promise<readonly string[]> =>
     (await readdir(directory).catch(() => [])).filter((name) => name !== 'lost+found');
   if ((await listContents()).length > 0)
-    throw new Error(`${directory} is not empty: a restored cluster needs a folder of its own`);
+    throw new Error(`${directory} is not empty: restore into an empty or new directory`);
   const toMs = to === undefined ? undefined : parseTime(to);
   const store = openBackupStore(location, env);
   const newest = await readLatestManifest(store, note);
-  if (newest === undefined) throw new Error(`there is no backup at ${location}`);
+  if (newest === undefined) throw new Error(`no backup found at ${location}`);
   const manifest = toMs === undefined ? newest : await findManifestCovering(store, toMs, note);
   if (manifest === undefined)
-    throw new Error(`the backup ends earlier, at ${new Date(newest.throughMs).toISOString()}`);
+    throw new Error(
+      `cannot restore to the requested time: the latest backup ends at ${new Date(newest.throughMs).toISOString()}`,
+    );
   const progressLine = new ProgressLine(env);
   const progress = (done: number, slots: number): void =>
-    progressLine.update(() => `${done} of ${slots} slots`);
+    progressLine.update(() => `restored ${done} of ${plural(slots, 'slot')}`);
   const topology = await restore({ store, manifest, toMs, directory, env, progress })
     .catch(async (reason) => {
       // An incomplete folder is useless, and would block the next attempt.
@@ -139,15 +149,17 @@ async function restoreBackup(location: string, { dataDir, to }: RestoreOptions):
     .finally(() => progressLine.clear());
   const tables = topology.tables.map(({ name }) => name).join(', ');
   process.stdout.write(
-    `restored as of ${new Date(toMs ?? manifest.throughMs).toISOString()}: ${tables}\n` +
-      `make it the first machine of a cluster: talus init --data-dir ${directory}\n` +
-      `or start it on loopback only: talus start --nodes 1 --data-dir ${directory}\n`,
+    `restored tables as of ${new Date(toMs ?? manifest.throughMs).toISOString()}: ${tables}\n` +
+      `To start it as the first node of a new cluster, run: talus init --data-dir ${directory}\n` +
+      `To start it on localhost only, run: talus start --nodes 1 --data-dir ${directory}\n`,
   );
 }
 
 function parseTime(text: string): number {
   const timeMs = Date.parse(text);
   if (Number.isNaN(timeMs))
-    throw new Error(`--to: ${JSON.stringify(text)} is no time, expected one like 2026-12-21T14:30:00Z`);
+    throw new Error(
+      `--to: ${JSON.stringify(text)} is not a valid time, expected a value such as 2026-12-21T14:30:00Z`,
+    );
   return timeMs;
 }

@@ -7,6 +7,7 @@ import type { Command } from 'commander';
 import { expandPath } from '../../runtime/config-parsing.js';
 import { silentLog } from '../../runtime/env.js';
 import { systemEnv } from '../../runtime/system-env.js';
+import { plural } from '../../util/plural.js';
 import { syncDirectory } from '../../util/sync-directory.js';
 import { ProgressLine } from '../common/progress-line.js';
 import { DEFAULT_NODE_ADDRESS, type TlsOptions, targetAddress } from './import.js';
@@ -21,18 +22,21 @@ interface Options extends TlsOptions {
 export function registerExport(program: Command): void {
   program
     .command('export')
-    .description('write a table into an RDB file, which a Redis 7 loads')
-    .requiredOption('--rdb <file>', 'the file; one of that name is replaced when the new one is whole')
+    .description('export a table to an RDB file that Redis 7 can load')
+    .requiredOption(
+      '--rdb <file>',
+      'output file; an existing file is replaced only after the export completes',
+    )
     .option(
       '--from <host:port>',
-      'any node; a redis:// or rediss:// address may name a user, too',
+      'address of any node; a redis:// or rediss:// URL can also specify a user',
       DEFAULT_NODE_ADDRESS,
     )
-    .option('--password-file <file>', "file that holds the table's password")
-    .option('--table <name>', 'which table (default: database 0)')
-    .option('--tls-ca-file <file>', 'PEM certificate of the authority, for rediss://')
-    .option('--tls-cert-file <file>', 'PEM certificate to show to a server that wants one of its clients')
-    .option('--tls-key-file <file>', 'its key')
+    .option('--password-file <file>', "path to a file that contains the table's password")
+    .option('--table <name>', 'table to export (default: database 0)')
+    .option('--tls-ca-file <file>', 'path to the CA certificate (PEM) for rediss:// connections')
+    .option('--tls-cert-file <file>', 'path to the TLS client certificate (PEM), if the server requires one')
+    .option('--tls-key-file <file>', 'path to the TLS client key (PEM)')
     .action(runExport);
 }
 
@@ -43,7 +47,7 @@ async function runExport(options: Options): Promise<void> {
   const client = await ReconnectingClient.open(address);
   try {
     const keys = await writeRdbFile(expandPath(rdb), client);
-    process.stdout.write(`${keys} keys written to ${rdb}\n`);
+    process.stdout.write(`exported ${plural(keys, 'key')} to ${rdb}\n`);
   } finally {
     client.close();
   }
@@ -66,7 +70,7 @@ async function writeRdbFile(
   let keys = 0;
   const onKeyExported = (): void => {
     keys += 1;
-    progressLine.update(() => `${keys} keys written`);
+    progressLine.update(() => `exported ${plural(keys, 'key')}`);
   };
   try {
     for await (const bytes of exportRdb({ runner, env, spool, onKeyExported })) await file.writeFile(bytes);

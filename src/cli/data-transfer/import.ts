@@ -16,6 +16,7 @@ import type { RdbLoader } from '../../import-export/import/rdb-loader.js';
 import { expandPath, readPemFile, readSecretFile } from '../../runtime/config-parsing.js';
 import { silentLog } from '../../runtime/env.js';
 import { systemEnv } from '../../runtime/system-env.js';
+import { plural } from '../../util/plural.js';
 import { ProgressLine } from '../common/progress-line.js';
 
 interface Options extends TlsOptions {
@@ -43,27 +44,33 @@ export function registerImport(program: Command): void {
   program
     .command('import <source>')
     .description(
-      'copy a Redis or Valkey (redis://user:password@host:port/db, live) or an RDB file into a table',
+      'import data into a table from a running Redis or Valkey server (redis://user:password@host:port/db) or from an RDB file',
     )
     .option(
       '--to <host:port>',
-      'any node; a redis:// or rediss:// address may name a user, too',
+      'address of any Talus node; a redis:// or rediss:// URL can also specify a user',
       DEFAULT_NODE_ADDRESS,
     )
-    .option('--to-password-file <file>', "file that holds the table's password")
-    .option('--table <name>', 'the table that it goes into (default: database 0)')
-    .option('--all-databases', 'all of them, each into the database of its number')
-    .option('--cluster', 'the address is one node of a Redis Cluster: copy all its masters')
-    .option('--merge', 'the table may hold keys already; those of the same name are replaced')
-    .option('--cut-over', 'end as soon as nobody changes the source any more and all has come')
+    .option('--to-password-file <file>', "path to a file that contains the target table's password")
+    .option('--table <name>', 'table to import into (default: database 0)')
+    .option('--all-databases', 'import every database into the Talus database with the same number')
+    .option('--cluster', 'treat the source as a node of a Redis Cluster, and import from all of its masters')
+    .option(
+      '--merge',
+      'allow importing into a non-empty table; existing keys with the same name are overwritten',
+    )
+    .option(
+      '--cut-over',
+      'exit automatically once writes to the source have stopped and the import has caught up',
+    )
     .option(
       '--skip-modules',
-      'leave out what Talus has not: values of other modules, and arrays of Redis 8.8',
+      'skip values that Talus does not support: types of other modules, and Redis 8.8 arrays',
     )
-    .option('--password-file <file>', "file that holds the source's password")
-    .option('--tls-ca-file <file>', 'PEM certificate of the authority, for rediss://')
-    .option('--tls-cert-file <file>', 'PEM certificate to show to a server that wants one of its clients')
-    .option('--tls-key-file <file>', 'its key')
+    .option('--password-file <file>', "path to a file that contains the source's password")
+    .option('--tls-ca-file <file>', 'path to the CA certificate (PEM) for rediss:// connections')
+    .option('--tls-cert-file <file>', 'path to the TLS client certificate (PEM), if the server requires one')
+    .option('--tls-key-file <file>', 'path to the TLS client key (PEM)')
     .action(runImport);
 }
 
@@ -71,7 +78,9 @@ async function runImport(source: string, options: Options): Promise<void> {
   const env = systemEnv(silentLog);
   const progressLine = new ProgressLine(env);
   if (options.allDatabases && options.table !== undefined)
-    throw new Error('--all-databases goes into databases by number: leave out --table');
+    throw new Error(
+      '--all-databases cannot be used with --table: each database is imported into the database with the same number',
+    );
   const { Importer } = await import('../../import-export/import/importer.js');
   const from = isServerUrl(source) ? sourceAddress(source, options) : undefined;
   const importer = await Importer.open(importOptions(options, from), {
@@ -103,7 +112,7 @@ function importOptions(options: Options, from: ServerAddress | undefined): Impor
   const { table = '0', allDatabases, merge = false, skipModules = false } = options;
   const sourceDatabase = Number(from?.database ?? 0);
   if (!Number.isSafeInteger(sourceDatabase) || sourceDatabase < 0)
-    throw new Error(`${JSON.stringify(from?.database)} is no database of a Redis, expected a number`);
+    throw new Error(`${JSON.stringify(from?.database)} is not a valid Redis database, expected a number`);
   return {
     to: targetAddress(options.to, options, options.toPasswordFile, options.table),
     tableOf: (database) =>
@@ -117,7 +126,7 @@ function importOptions(options: Options, from: ServerAddress | undefined): Impor
 
 function withTls(address: ServerAddress, { tlsCaFile, tlsCertFile, tlsKeyFile }: TlsOptions): ServerAddress {
   if ((tlsCertFile === undefined) !== (tlsKeyFile === undefined))
-    throw new Error('a certificate and its key go together: --tls-cert-file and --tls-key-file');
+    throw new Error('--tls-cert-file and --tls-key-file must be specified together');
   const tls = {
     ...(tlsCaFile !== undefined && { ca: readPemFile(tlsCaFile) }),
     ...(tlsCertFile !== undefined && { cert: readPemFile(tlsCertFile), key: readPemFile(tlsKeyFile!) }),
@@ -125,7 +134,7 @@ function withTls(address: ServerAddress, { tlsCaFile, tlsCertFile, tlsKeyFile }:
   try {
     createSecureContext(tls);
   } catch (error) {
-    throw new Error(`the files for TLS can't be used: ${(error as Error).message}`);
+    throw new Error(`failed to load the TLS files: ${(error as Error).message}`);
   }
   return { ...address, tls };
 }
@@ -153,11 +162,11 @@ async function importFile(importer: Importer, path: string, progressLine: Progre
 function formatSummary({ keys, keysInOtherDatabases, keysSkipped }: RdbLoader): string {
   const skipped = [
     keysInOtherDatabases > 0
-      ? `${keysInOtherDatabases} of other databases left out (--all-databases takes them)`
+      ? `skipped ${plural(keysInOtherDatabases, 'key')} in other databases (use --all-databases to include them)`
       : '',
-    keysSkipped > 0 ? `${keysSkipped} of kinds that Talus has not left out` : '',
+    keysSkipped > 0 ? `skipped ${plural(keysSkipped, 'key')} of unsupported types` : '',
   ].filter((part) => part !== '');
-  return [`${keys} keys copied`, ...skipped].join(', ');
+  return [`imported ${plural(keys, 'key')}`, ...skipped].join(', ');
 }
 
 async function importLive(
@@ -177,14 +186,16 @@ async function importLive(
     progressLine.update(() => formatProgress(progress)),
   );
   progressLine.print(
-    `copying ${masters.map(({ address }) => formatAddress(address)).join(', ')}; ${stopInstructions(options)}`,
+    `importing from ${masters.map(({ address }) => formatAddress(address)).join(', ')}; ${stopInstructions(options)}`,
   );
   // A copy that ends by itself may run in the background, where reading from the terminal would stop it.
   const removeListeners = onStopRequest(options.cutOver !== true, () => {
     void live.stop().then((isStopping) => {
-      if (isStopping) return progressLine.print('ending: what the source has done until now still comes');
+      if (isStopping) return progressLine.print('stopping: applying the remaining changes from the source');
       progressLine.clear();
-      process.stderr.write(`talus: stopped before all data had come; ${importer.describeLeftovers()}\n`);
+      process.stderr.write(
+        `talus: import stopped before the initial sync completed; ${importer.describeLeftovers()}\n`,
+      );
       process.exit(1);
     });
   });
@@ -192,7 +203,7 @@ async function importLive(
     const summaries = await live.run();
     progressLine.clear();
     process.stdout.write(
-      `${[...summaries, `${live.progress.keys} keys came first, then every change`].join('\n')}\n`,
+      `${[...summaries, `imported ${plural(live.progress.keys, 'key')} in the initial sync, and all later changes`].join('\n')}\n`,
     );
   } finally {
     removeListeners();
@@ -201,15 +212,15 @@ async function importLive(
 
 function stopInstructions({ cutOver }: Options): string {
   return cutOver
-    ? 'it ends when nobody changes anything there any more'
-    : 'Ctrl-C or Enter ends it when clients have left there';
+    ? 'the import will finish once writes to the source stop'
+    : 'press Ctrl-C or Enter to finish once all clients have stopped using the source';
 }
 
 function formatProgress({ isStreaming, keys, bytes, lagBytes, lagSeconds }: LiveProgress): string {
-  const received = `${keys} keys, ${(bytes / 1e6).toFixed(1)} MB`;
+  const received = `${plural(keys, 'key')}, ${(bytes / 1000000).toFixed(1)} MB`;
   return isStreaming
-    ? `${received}; behind by ${lagBytes} bytes, ${lagSeconds.toFixed(0)} s`
-    : `${received}; loading`;
+    ? `${received}; replication lag: ${plural(lagBytes, 'byte')}, ${lagSeconds.toFixed(0)} s`
+    : `${received}; initial sync in progress`;
 }
 
 /** Calls `run` at the first Ctrl-C or typed line. Another Ctrl-C ends the process. */

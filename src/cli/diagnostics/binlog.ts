@@ -5,6 +5,7 @@
  */
 import type { Command } from 'commander';
 import type { Inspection } from '../../node/disk/binlog-tool.js';
+import { plural } from '../../util/plural.js';
 import { integerOption } from '../common/admin-client.js';
 
 interface DumpOptions {
@@ -14,24 +15,24 @@ interface DumpOptions {
 }
 
 export function registerBinlog(program: Command): void {
-  const binlog = program.command('binlog').description("read a node's binlog");
+  const binlog = program.command('binlog').description("inspect a node's binlog (Raft log)");
   binlog
     .command('dump <dir>')
-    .description('print every frame and entry')
-    .option('--replica <n>', 'of this replica only', integerOption('replica', 1))
-    .option('--from <index>', 'entries from this index on, and nothing else', integerOption('from', 1))
-    .option('--json', 'one JSON object a line')
+    .description('print all frames and entries in the binlog')
+    .option('--replica <n>', 'only print records of the replica with this ID', integerOption('replica', 1))
+    .option('--from <index>', 'only print entries, starting at this log index', integerOption('from', 1))
+    .option('--json', 'print one JSON object per line')
     .action(async (dir: string, { replica, from, json }: DumpOptions) => {
       const { dumpBinlog, formatDumpLine } = await import('../../node/disk/binlog-tool.js');
       const filter = { ...(replica && { replicaId: replica }), ...(from && { from }) };
       const inspection = await dumpBinlog(dir, filter, (line) => {
         process.stdout.write(`${json ? JSON.stringify(line) : formatDumpLine(line)}\n`);
       });
-      for (const location of inspection.corruption) process.stderr.write(`damage: ${location}\n`);
+      for (const location of inspection.corruption) process.stderr.write(`corruption: ${location}\n`);
     });
   binlog
     .command('verify <dir>')
-    .description('look for damage; exit code 1 if there is any')
+    .description('check the binlog for corruption; exits with code 1 if any is found')
     .action(async (dir: string) => {
       const { verifyBinlog } = await import('../../node/disk/binlog-tool.js');
       const inspection = await verifyBinlog(dir);
@@ -41,13 +42,14 @@ export function registerBinlog(program: Command): void {
 }
 
 function formatInspection({ corruption, tornBytes, ...inspection }: Inspection): string {
-  const lines = corruption.map((location) => `damage: ${location}`);
+  const lines = corruption.map((location) => `corruption: ${location}`);
   if (tornBytes > 0)
     lines.push(
-      `the last batch is not whole (${tornBytes} bytes): being written, or torn by a crash, which is no damage`,
+      `the last batch is incomplete (${plural(tornBytes, 'byte')}): it is still being written or was interrupted by a crash; this is not corruption`,
     );
-  const totals = `${inspection.segments} segments, ${inspection.bytes} bytes, ${inspection.frames} frames, ${inspection.replicas} replicas`;
-  const problemCount = corruption.length === 1 ? '1 damaged place' : `${corruption.length} damaged places`;
-  lines.push(`${totals}: ${corruption.length === 0 ? 'whole' : problemCount}`);
+  const totals = `${plural(inspection.segments, 'segment')}, ${plural(inspection.bytes, 'byte')}, ${plural(inspection.frames, 'frame')}, ${plural(inspection.replicas, 'replica')}`;
+  const problemCount =
+    corruption.length === 1 ? '1 corrupt location' : `${corruption.length} corrupt locations`;
+  lines.push(`${totals}: ${corruption.length === 0 ? 'no corruption found' : problemCount}`);
   return lines.join('\n');
 }

@@ -49,40 +49,46 @@ export function nodeFindings(
   if (node.disconnected) {
     findings.push({
       kind: 'bad',
-      text: `${label} is running, but cannot reach PM: its log names the address`,
+      text: `${label} is running but cannot reach PM: check its log for the address that it is trying`,
     });
   } else if (!node.alive) {
-    const command = `talus node ${node.slots === 0 ? 'remove' : 'replace'} ${selector}`;
-    const remedy = hasSlotsWithoutQuorum ? 'first recover its slots, as said above' : command;
-    const text = `${label} is down, or does not reach PM: look at its log; if it is lost, ${remedy}`;
+    const command = `run talus node ${node.slots === 0 ? 'remove' : 'replace'} ${selector}`;
+    const remedy = hasSlotsWithoutQuorum ? 'first recover its slots as described above' : command;
+    const text = `${label} is down or cannot reach PM: check its log; if the node is permanently lost, ${remedy}`;
     return [{ kind: 'bad', text }];
   }
   for (const [port, error] of Object.entries(ports)) {
     if (error !== undefined)
       findings.push({
         kind: 'bad',
-        text: `${label}: ${node.host}:${port} can't be reached from here: ${error}`,
+        text: `${label}: ${node.host}:${port} is unreachable from this machine: ${error}`,
       });
   }
   for (const reason of http?.reasons ?? [])
-    findings.push({ kind: 'bad', text: `${label} takes no clients: ${reason}` });
-  if (http?.isDiskLow) findings.push({ kind: 'bad', text: `${label}: its disk is nearly full` });
+    findings.push({ kind: 'bad', text: `${label} is not accepting clients: ${reason}` });
+  if (http?.isDiskLow) findings.push({ kind: 'bad', text: `${label}: disk is nearly full` });
   for (const text of clockFindings(http)) findings.push({ kind: 'look', text: `${label}: ${text}` });
   if (http === undefined) {
-    const text = `${label}: its HTTP port ${node.httpPort} can't be reached from here, so clock and disk were not looked at`;
+    const text = `${label}: HTTP port ${node.httpPort} is unreachable from this machine; skipped the clock and disk checks`;
     findings.push({ kind: 'look', text });
   }
-  return findings.length > 0 ? findings : [{ kind: 'ok', text: `${label}: ports, clients, clock, disk` }];
+  return findings.length > 0
+    ? findings
+    : [{ kind: 'ok', text: `${label}: port, readiness, clock and disk checks passed` }];
 }
 
 function clockFindings(http: NodeProbe['http']): readonly string[] {
   const offsets = [
-    ['its clock', http?.clockAheadMs, "this machine's"],
-    ['its clock', http?.clockOffsetMs, "most machines' clocks, which expiry follows: check its time service"],
+    ['clock', http?.clockAheadMs, "this machine's clock"],
     [
-      'the time of a slot that it leads',
+      'clock',
+      http?.clockOffsetMs,
+      "the majority of the cluster's clocks, which determine key expiry: check time synchronization (NTP) on the node",
+    ],
+    [
+      'the clock of a slot led by this node',
       http?.slotTimeOffsetMs,
-      "most machines' clocks, and is being corrected",
+      "the majority of the cluster's clocks and is being corrected",
     ],
   ] as const;
   return offsets.flatMap(([subject, aheadMs = 0, reference]) => {

@@ -15,11 +15,13 @@ import { isStateUnknown } from './status.js';
 
 /** Nodes that are asked at once. */
 const CONCURRENT_PROBES_MAX = 32;
-const LABELS = { bad: 'BAD ', look: 'LOOK', ok: 'ok  ' } as const;
+const LABELS = { bad: 'FAIL', look: 'WARN', ok: 'OK  ' } as const;
 
 export function registerDoctor(program: Command): void {
-  addClientOptions(program.command('doctor').description('look for what goes wrong most, as seen from here'))
-    .option('--json', 'one JSON document')
+  addClientOptions(
+    program.command('doctor').description('check the cluster for common problems, as seen from this machine'),
+  )
+    .option('--json', 'print output as JSON')
     .action(runChecks);
 }
 
@@ -43,7 +45,9 @@ function clusterFindings({ risks = [] }: AdminCluster): readonly Finding[] {
   const atRisk = risks.map(
     ({ kind, text }): Finding => ({ kind: kind === 'few-machines' ? 'look' : 'bad', text }),
   );
-  return atRisk.length > 0 ? atRisk : [{ kind: 'ok', text: 'PM answers, and every slot has its copies' }];
+  return atRisk.length > 0
+    ? atRisk
+    : [{ kind: 'ok', text: 'PM is reachable, and every slot has all its replicas' }];
 }
 
 async function checkNode(reported: AdminNode, cluster: AdminCluster): Promise<readonly Finding[]> {

@@ -29,10 +29,10 @@ const WATCH_MS = 1000;
 const CLEAR_SCREEN = '\x1b[2J\x1b[H';
 
 export function registerStatus(program: Command): void {
-  const command = program.command('status').description('show nodes, tables and slots');
+  const command = program.command('status').description('show the status of nodes, tables and slots');
   addClientOptions(command)
-    .option('--json', 'one JSON document')
-    .option('--watch', 'again every second, until interrupted')
+    .option('--json', 'print output as JSON')
+    .option('--watch', 'refresh every second until interrupted')
     .action((options: StatusOptions) => withAdminClient(options, (client) => printStatus(client, options)));
 }
 
@@ -95,7 +95,7 @@ export function formatNodeState({ alive, disconnected, draining }: AdminNode): s
 
 /** The node's version; earlier ones don't report it. */
 export function formatNodeVersion({ alive, version }: AdminNode): string {
-  return version || (alive ? 'earlier' : '-');
+  return version || (alive ? 'unknown' : '-');
 }
 
 function formatCertificateExpiry({ certificateEndsMs }: AdminNode): string {
@@ -119,7 +119,9 @@ export function tableJson(table: AdminTable): object {
 
 /** `3 replicas`; `1 of 3 replicas` while there are too few machines. */
 export function formatReplicaCount({ replicas, replicasWanted = 0 }: AdminTable): string {
-  return `${replicas}${replicasWanted > replicas ? ` of ${replicasWanted}` : ''} replicas`;
+  return replicasWanted > replicas
+    ? `${replicas} of ${replicasWanted} replicas`
+    : formatCount(replicas, 'replica');
 }
 
 export function formatEnumName(wireName: string): string {
@@ -184,9 +186,9 @@ export function formatStatus(cluster: AdminCluster): string {
       'HTTP',
       'PID',
       'STATE',
-      'LEADS',
+      'LEADERS',
       'VERSION',
-      ...(hasTls ? ['CERTIFICATE ENDS'] : []),
+      ...(hasTls ? ['CERT EXPIRES'] : []),
     ],
     cluster.nodes.map((node) => [
       node.nodeId,
@@ -207,15 +209,16 @@ export function formatStatus(cluster: AdminCluster): string {
 
 function formatTableStatus(table: AdminTable): string {
   const leaderless = table.slotList.filter((slot) => slot.leaderNodeId === 0).length;
-  const leaderSummary = leaderless === 0 ? 'every slot has a leader' : `${leaderless} slots without a leader`;
+  const leaderSummary =
+    leaderless === 0 ? 'every slot has a leader' : `${formatCount(leaderless, 'slot')} without a leader`;
   const changing = table.slotList.filter((slot) => slot.leaderNodeId !== 0 && !slot.asWished).length;
   const underReplicated = table.slotList.filter(
     ({ missingNodeIds = [] }) => missingNodeIds.length > 0,
   ).length;
   const states = [
-    changing > 0 && `${changing} slots change members`,
-    underReplicated > 0 && `${underReplicated} slots lack copies`,
-    isUnreplicated(table) && 'a single copy, as asked',
+    changing > 0 && `${formatCount(changing, 'slot')} changing membership`,
+    underReplicated > 0 && `${formatCount(underReplicated, 'slot')} under-replicated`,
+    isUnreplicated(table) && 'not replicated (as configured)',
   ];
   const health = [leaderSummary, ...states.filter(Boolean)].join('  ');
   const header = `table ${table.name}  ${formatCount(table.slots, 'slot')} x ${formatReplicaCount(table)}  ${formatEnumName(table.mode)}  ${health}`;
@@ -256,7 +259,7 @@ function isUnreplicated({ replicas, replicasWanted = 0 }: AdminTable): boolean {
 function corruptionLines(table: AdminTable): readonly string[] {
   return table.slotList.flatMap(({ slot, replicas }) =>
     replicas.flatMap(({ nodeId, damaged: corrupt }) =>
-      corrupt === '' ? [] : [`slot ${slot} on node ${nodeId} is damaged: ${corrupt}`],
+      corrupt === '' ? [] : [`replica of slot ${slot} on node ${nodeId} is corrupt: ${corrupt}`],
     ),
   );
 }

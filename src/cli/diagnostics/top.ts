@@ -7,6 +7,7 @@ import type { AdminClient } from '../../rpc/admin/admin-client.js';
 import type { AdminActivity } from '../../rpc/admin/admin-wire.js';
 import { pause, silentLog } from '../../runtime/env.js';
 import { systemEnv } from '../../runtime/system-env.js';
+import { plural } from '../../util/plural.js';
 import { quoted } from '../../util/quote.js';
 import {
   addClientOptions,
@@ -32,12 +33,12 @@ export function registerTop(program: Command): void {
   addClientOptions(command)
     .option(
       '--rows <number>',
-      `at most so many of each (default ${DEFAULT_ROWS})`,
+      `maximum number of rows per section (default: ${DEFAULT_ROWS})`,
       integerOption('rows', 1),
       DEFAULT_ROWS,
     )
-    .option('--once', 'show it once, as it does where the output is no terminal')
-    .option('--json', 'one JSON document, once')
+    .option('--once', 'print once and exit (the default if the output is not a terminal)')
+    .option('--json', 'print once as JSON and exit')
     .action((options: TopOptions) => withAdminClient(options, (client) => printActivity(client, options)));
 }
 
@@ -62,12 +63,12 @@ function activityJson({ keys, ...activity }: AdminActivity): object {
 
 export function formatActivity(activity: AdminActivity): string {
   const { commandsPerSecond, failedPerSecond, p50Micros, p99Micros, clients } = activity;
-  const failed = failedPerSecond > 0 ? `, ${formatRate(failedPerSecond)} of them failed` : '';
-  const header = `${formatRate(commandsPerSecond)} commands/s${failed}  p50 ${formatMillis(p50Micros)} ms  p99 ${formatMillis(p99Micros)} ms  ${clients} clients`;
+  const failed = failedPerSecond > 0 ? ` (${formatRate(failedPerSecond)} failed/s)` : '';
+  const header = `${formatRate(commandsPerSecond)} commands/s${failed}  p50 ${formatMillis(p50Micros)} ms  p99 ${formatMillis(p99Micros)} ms  ${plural(clients, 'client')}`;
   const names = new Map(activity.nodes.map(({ nodeId, name }) => [nodeId, name]));
   const nodeName = (nodeId: number): string => names.get(nodeId) ?? String(nodeId);
   const nodes = formatTable(
-    ['NODE', 'NAME', 'COMMANDS/S', 'BUSY %', 'CPU %', 'MEMORY MiB', 'CLIENTS', 'DISK FREE MiB'],
+    ['NODE', 'NAME', 'COMMANDS/S', 'UTILIZATION %', 'CPU %', 'MEMORY MiB', 'CLIENTS', 'DISK FREE MiB'],
     activity.nodes.map((node) => [
       node.nodeId,
       node.name,

@@ -15,12 +15,14 @@ export function registerVerify(program: Command): void {
   addClientOptions(
     program
       .command('verify [table]')
-      .description('compare the replicas of a table, or of all tables, and rebuild those that differ'),
+      .description(
+        'check that the replicas of a table (default: all tables) are consistent, and rebuild any that have diverged',
+      ),
   )
     .addHelpText(
       'after',
       `
-Exit codes: 0 if all replicas are equal, ${EXIT_MISMATCH} if some differed, ${EXIT_INCOMPLETE} if some could not be compared, 1 on any other error.`,
+Exit codes: 0 if all replicas are consistent, ${EXIT_MISMATCH} if any diverged, ${EXIT_INCOMPLETE} if any could not be compared, 1 on any other error.`,
     )
     .action((table: string | undefined, options: Readonly<Record<string, unknown>>) =>
       withAdminClient(options, (client) => verify(client, table ?? '')),
@@ -49,17 +51,17 @@ async function verify(client: AdminClient, table: string): Promise<void> {
   } finally {
     progressLine.clear();
   }
-  throw new Error('PM ended the check before it was complete: run it again');
+  throw new Error('PM stopped the check before it completed: run the command again');
 }
 
 function printSummary(result: VerifyResponse, kinds: ReadonlySet<VerifyProblem['kind']>): void {
   const { slotsDone, slotsUnreplicated } = result;
   const hasMismatch = kinds.has('diverged') || kinds.has('no-majority');
   const verdict = hasMismatch
-    ? 'replicas differed'
+    ? 'found inconsistent replicas'
     : kinds.has('unchecked')
-      ? 'no difference was found, but some replicas were not compared'
-      : 'all replicas are equal';
+      ? 'no inconsistencies found, but some replicas could not be compared'
+      : 'all replicas are consistent';
   const compared = slotsDone - slotsUnreplicated;
   if (slotsUnreplicated > 0)
     process.stdout.write(`skipped ${formatCount(slotsUnreplicated, 'slot')} with a single replica\n`);

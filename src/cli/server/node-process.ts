@@ -12,7 +12,9 @@ export async function runNodeProcess(
   const notes = [...initialNotes];
   const config = await detectAddress(storedConfig, notes);
   if (config.bootstrap && !config.manager)
-    throw new Error('bootstrap: only nodes that carry the manager can found a cluster: set manager to true');
+    throw new Error(
+      'bootstrap: only nodes that run the built-in placement manager can bootstrap a cluster: set manager to true',
+    );
   const { runNode } = await import('../../node/process.js');
   if (!config.manager) return runNode(config, notes);
   const { startBuiltInPm } = await import('../../pm/built-in.js');

@@ -10,7 +10,7 @@ import { runNodeProcess } from './node-process.js';
 export function registerNode(program: Command): void {
   const command = program
     .command('node')
-    .description('run a node in the foreground, or list, replace and remove nodes')
+    .description("run a node in the foreground, or manage the cluster's nodes")
     .enablePositionalOptions();
   registerNodeSubcommands(command);
   addConfigOptions(command, nodeConfigSchema).action(async (options: { readonly config?: string }) => {

@@ -10,7 +10,7 @@ import { registerPmRecover } from '../admin/pm-recover.js';
 export function registerPm(program: Command): void {
   const command = program
     .command('pm')
-    .description('run a placement manager (PM) in the foreground, or move or recover its metadata')
+    .description('run a placement manager (PM) in the foreground, or migrate or recover its metadata')
     .enablePositionalOptions();
   registerPmMove(command);
   registerPmRecover(command);

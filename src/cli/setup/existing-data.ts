@@ -21,17 +21,19 @@ export function isRestoredCluster(directory: string): boolean {
 
 /** Throws unless a new node may be created in the directory. */
 export function rejectExistingData(directory: string): void {
-  const remedy = 'choose another --data-dir';
+  const remedy = 'use a different --data-dir';
   if (isRestoredCluster(directory))
     throw new Error(
-      `data-dir ${directory} holds a restored cluster: run \`talus init\` on it and let the other machines join, or ${remedy}`,
+      `data-dir ${directory} contains a restored cluster: run \`talus init\` on it and then join the other nodes, or ${remedy}`,
     );
   if (existsSync(join(directory, 'runs')) && existsSync(join(directory, 'packs')))
-    throw new Error(`data-dir ${directory} holds a backup: restore it with \`talus restore\`, or ${remedy}`);
+    throw new Error(
+      `data-dir ${directory} contains a backup: restore it with \`talus restore\`, or ${remedy}`,
+    );
   const found = listDataDirectories(directory).map((name) => join(directory, name));
   if (found.length > 0)
     throw new Error(
-      `data-dir ${directory} already holds Talus data (${found.join(', ')}), which a new node would ignore: start that cluster the way it was created, repeat an interrupted restore in an empty directory, or ${remedy}`,
+      `data-dir ${directory} already contains Talus data (${found.join(', ')}) that a new node would ignore: start that cluster with the command that created it, repeat an interrupted restore in an empty directory, or ${remedy}`,
     );
 }
 
@@ -43,7 +45,7 @@ export function rejectNodeDirectory(directory: string): void {
   // Keys without an identity mean that `talus init` was interrupted, possibly while it moved the files of node-1.
   if (isNode ? hasOwnCluster : !existsSync(nodePaths(directory).nodePem)) return;
   throw new Error(
-    `data-dir ${directory} belongs to a single node: start it with \`talus init\`, \`talus join\` or \`talus node\` as before, or choose another --data-dir`,
+    `data-dir ${directory} belongs to a single node: start it with \`talus init\`, \`talus join\` or \`talus node\` as before, or use a different --data-dir`,
   );
 }
 

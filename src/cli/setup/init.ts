@@ -33,8 +33,7 @@ import { formatJoinCommand } from './token-command.js';
 const TOKEN_BYTES = 24;
 
 export function registerInit(program: Command): void {
-  const description =
-    'make this machine the first of a cluster, and run its node; others come by `talus join`';
+  const description = 'initialize a new cluster and run its first node; add more nodes with `talus join`';
   addSetupOptions(program.command('init').description(description)).action(init);
 }
 
@@ -71,13 +70,13 @@ async function initializeCluster(
 
 function screen(cluster: AdminCluster, _localNode: AdminNode, config: NodeConfig, paths: NodePaths): string {
   const lines = [
-    `${config.name} runs, and takes clients; data in ${paths.directory}`,
+    `${config.name} is running and accepting clients; data directory: ${paths.directory}`,
     ...clientLines(cluster, config),
-    `  more machines       ${formatJoinCommand({ pm: knownPmAddresses(config), files: paths })}`,
-    '                      for a day; `npx talus ticket` makes another. Data gets its second and third copy by itself',
+    `  add a node          ${formatJoinCommand({ pm: knownPmAddresses(config), files: paths })}`,
+    '                      The token expires in 24 hours; create a new one with `npx talus join-token`.\n                      Data is replicated automatically as nodes join, up to 3 replicas.',
     ...dashboardLines(config),
     ...environmentLines(config),
-    '  state               npx talus status',
+    '  cluster status      npx talus status',
   ];
   return `${lines.join('\n')}\n`;
 }

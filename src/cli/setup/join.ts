@@ -31,9 +31,9 @@ import {
 export function registerJoin(program: Command): void {
   addSetupOptions(
     program
-      .command('join <address> <ticket>')
+      .command('join <address> <token>')
       .description(
-        'make this machine one of a cluster, and run its node: the cluster copies data to it by itself',
+        'join an existing cluster and run a node on this machine; data is replicated to the node automatically',
       ),
   ).action(join);
 }
@@ -55,13 +55,15 @@ async function join(address: string, tokenText: string, options: SetupOptions): 
 function parsePmAddress(address: string): string {
   if (ADDRESS_PATTERN.test(address)) return address;
   if (HOST_PATTERN.test(address)) return hostPort(address, MANAGER_PORT);
-  throw new Error(`${JSON.stringify(address)} is no address: expected host:port of a machine of the cluster`);
+  throw new Error(
+    `${JSON.stringify(address)} is not a valid address, expected the host:port of a node in the cluster`,
+  );
 }
 
 function rejectOtherCluster({ directory, ca }: NodePaths, { fingerprint }: JoinToken): void {
   if (caFingerprint(readFileSync(ca)).equals(fingerprint)) return;
   throw new Error(
-    `data-dir ${directory} belongs to another cluster than the ticket: choose another --data-dir, or remove the folder with its data`,
+    `data-dir ${directory} belongs to a different cluster than the join token: use a different --data-dir, or delete the directory and its data`,
   );
 }
 
@@ -109,9 +111,9 @@ export function joinSummaryLines(nodes: readonly AdminNode[], localNode: AdminNo
   const hostCount = new Set(liveNodes.map(({ machine, nodeId }) => machine || nodeId)).size;
   const membership =
     hostCount === 1
-      ? 'runs on the only machine that is up'
-      : `is one of ${hostCount} machines now. Data is copied to it by itself`;
+      ? 'is running on the only host that is up. To check the cluster, run'
+      : `has joined the cluster, which now has ${hostCount} live hosts. Data is replicated to it automatically. To check progress, run`;
   const summary = `${localNode.name} (${localNode.host}) ${membership}: npx talus status`;
   const down = nodes.filter((node) => !node.alive).map(({ name, nodeId }) => `${name} (${nodeId})`);
-  return down.length === 0 ? [summary] : [summary, `  down, not counted   ${down.join(', ')}`];
+  return down.length === 0 ? [summary] : [summary, `  down (not counted)  ${down.join(', ')}`];
 }

@@ -49,17 +49,29 @@ const SLOW_START_MS = 30_000;
 
 export function addSetupOptions(command: Command): Command {
   return command
-    .option('--name <name>', "what operators call the node (default the machine's host name)")
+    .option('--name <name>', 'name of the node (default: the hostname)')
     .option(
       '--host <address>',
-      'this machine, for others; nothing listens elsewhere then (default found out)',
+      'address to listen on and advertise to other nodes (default: listen on all interfaces and detect the address)',
     )
-    .option('--machine <name>', 'what never holds two copies of the same data (default its address)')
-    .option('--zone <name>', 'failure domain: copies are spread over zones')
-    .option('--port <number>', 'RESP port; three other ports follow from it (default 9221)')
-    .option('--manager-port <number>', 'port for `talus join` and `talus status` (default 9300)')
-    .option('--data-dir <folder>', `folder for everything (default ${defaultDataDirectory()})`)
-    .option('--service', 'write a unit for systemd instead of running in the foreground');
+    .option(
+      '--machine <name>',
+      "name of the physical host; two replicas of a slot are never placed on the same host (default: this node's address)",
+    )
+    .option('--zone <name>', 'availability zone of the node; replicas are spread across zones')
+    .option(
+      '--port <number>',
+      'client (RESP) port; the cluster, peer and HTTP ports are derived from it (default: 9221)',
+    )
+    .option(
+      '--manager-port <number>',
+      'placement manager port, used by `talus join` and admin commands (default: 9300)',
+    )
+    .option(
+      '--data-dir <dir>',
+      `directory for data, configuration, keys and logs (default: ${defaultDataDirectory()})`,
+    )
+    .option('--service', 'install a systemd unit instead of running in the foreground');
 }
 
 /** Operators export these for commands that ask a cluster; they would also override the settings of this machine's node. */
@@ -69,7 +81,7 @@ const CONFLICTING_VARIABLES = ['TALUS_PM', 'TALUS_CLUSTER_TOKEN', 'TALUS_CLUSTER
 async function resolveNodePaths({ dataDir }: SetupOptions): Promise<NodePaths> {
   const variable = CONFLICTING_VARIABLES.find((name) => process.env[name] !== undefined);
   if (variable !== undefined)
-    throw new Error(`${variable} would lead this machine to another cluster than its own: unset it`);
+    throw new Error(`${variable} is set and would point this node to a different cluster: unset it`);
   const directory = resolve(expandPath(dataDir ?? process.env.TALUS_DATA_DIR ?? defaultDataDirectory()));
   await rejectIfDirectoryLocked(directory);
   return nodePaths(directory);
@@ -84,7 +96,7 @@ function detectDirectoryState({ directory, configFile, nodePem }: NodePaths): Di
   if (!existsSync(join(directory, IDENTITY_FILE))) return 'empty';
   if (existsSync(nodePem)) return 'founded';
   throw new Error(
-    `data-dir ${directory} belongs to a node with a configuration file of its own: start that, or choose another --data-dir`,
+    `data-dir ${directory} belongs to a node with its own configuration file: start that node with \`talus node --config\`, or use a different --data-dir`,
   );
 }
 
@@ -153,7 +165,7 @@ async function runPreflightChecks(paths: NodePaths, options: SetupOptions): Prom
   });
   await requireFreePorts(config).catch(({ message }: Error) => {
     const isPortConflict = /EADDRINUSE| are both /.test(message);
-    throw new Error(isPortConflict ? `${message}: choose another --port or --manager-port` : message);
+    throw new Error(isPortConflict ? `${message}: use a different --port or --manager-port` : message);
   });
   return config;
 }
@@ -200,13 +212,13 @@ export function clientLines({ tables }: AdminCluster, config: NodeConfig): reado
   const password = isProtected ? ' --askpass' : '';
   const lines: string[] = [];
   if (isWildcard(host) || isLoopback(host))
-    lines.push(`  clients here        redis-cli -p ${port}${password}`);
+    lines.push(`  local clients       redis-cli -p ${port}${password}`);
   if (isLoopback(host)) return lines;
   const displayHost = isWildcard(advertiseHost) ? "<this machine's address>" : advertiseHost;
-  lines.push(`  clients elsewhere   redis-cli -h ${displayHost} -p ${port} --askpass`);
+  lines.push(`  remote clients      redis-cli -h ${displayHost} -p ${port} --askpass`);
   if (!isProtected)
     lines.push(
-      '                      once they have a password: npx talus table password default --password-prompt',
+      '                      Set a password first: npx talus table password default --password-prompt',
     );
   return lines;
 }
@@ -215,13 +227,15 @@ export function clientLines({ tables }: AdminCluster, config: NodeConfig): reado
 export function dashboardLines(config: NodeConfig): readonly string[] {
   const { manager, host, advertiseHost = host, managerPort, managerHttpPort = managerPort + 1 } = config;
   const url = `https://${hostPort(reachableHost(advertiseHost), managerHttpPort)}/board/`;
-  return manager ? [`  board               ${url}, with the token in ${config.clusterTokenFile}`] : [];
+  return manager
+    ? [`  dashboard           ${url} (log in with the token in ${config.clusterTokenFile})`]
+    : [];
 }
 
 /** The line that lets admin commands find the keys of a node outside the default data directory. */
 export function environmentLines({ dataDir }: NodeConfig): readonly string[] {
   if (dataDir === defaultDataDirectory()) return [];
-  return [`  admin commands      need: export TALUS_DATA_DIR=${shellQuote(dataDir)}`];
+  return [`  admin commands      first run: export TALUS_DATA_DIR=${shellQuote(dataDir)}`];
 }
 
 /** Polls until this process is one of the cluster's nodes, and table default has a leader. */
@@ -251,7 +265,7 @@ async function waitUntilReady(
         hasWarned = true;
         const risks = cluster?.risks?.map(({ text }) => `  ${text}\n`).join('') ?? '';
         process.stdout.write(
-          `still waiting for the cluster; the log is in ${join(config.dataDir, 'log')}\n${risks}`,
+          `still waiting for the cluster; see the logs in ${join(config.dataDir, 'log')}\n${risks}`,
         );
       }
       await pause(env, READY_POLL_MS);

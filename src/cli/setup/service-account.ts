@@ -31,23 +31,26 @@ export function chooseAccount(paths: NodePaths): ServiceAccount {
   const { uid, gid } = existsSync(paths.nodePem) ? statSync(paths.nodePem) : ROOT;
   const unprivileged = { ...ROOT, uid, gid };
   if (tryRunAs(unprivileged, ['true']) !== undefined)
-    return { ...unprivileged, notes: ['The unit is untested, because setpriv cannot drop privileges here.'] };
+    return {
+      ...unprivileged,
+      notes: ['The unit was not tested, because setpriv cannot drop privileges on this system.'],
+    };
   let problem = findStartupProblem(unprivileged, paths);
   if (problem === undefined) return unprivileged;
   const note = `The service keeps ${READ_ALL_FILES}, because its files are in another user's private directory.`;
   const withReadAccess = { ...unprivileged, readsAllFiles: true, notes: [note] };
   if (uid === 0) problem = findStartupProblem(withReadAccess, paths);
   if (problem === undefined) return withReadAccess;
-  const user = uid === 0 ? 'root with restricted privileges' : `user ${uid}, who owns the node`;
+  const user = uid === 0 ? 'root with restricted privileges' : `the node's owner (uid ${uid})`;
   throw new Error(
-    `nothing was changed, because the service could not start. It runs as ${user}, and ${problem}`,
+    `the service would fail to start, so nothing was changed. It runs as ${user} and ${problem}`,
   );
 }
 
 function findStartupProblem(account: ServiceAccount, { directory }: NodePaths): string | undefined {
   const failure = tryRunAs(account, [...TALUS_COMMAND, '--version']);
   if (failure !== undefined)
-    return `cannot run ${TALUS_COMMAND.join(' ')} (${failure}): install Node.js and Talus where all users can read them, for example below /usr/local`;
+    return `cannot run ${TALUS_COMMAND.join(' ')} (${failure}): install Node.js and Talus where all users can read them, for example under /usr/local`;
   let nearest = directory;
   while (!existsSync(nearest)) nearest = dirname(nearest);
   // Node.js checks the access, because the shell's `test` assumes that root may do anything.
@@ -56,7 +59,7 @@ function findStartupProblem(account: ServiceAccount, { directory }: NodePaths): 
       ? 'fs.rmdirSync(fs.mkdtempSync(process.argv[1]))'
       : 'process.chdir(process.argv[1])';
   if (tryRunAs(account, [process.execPath, '--eval', script, `${nearest}/`]) === undefined) return undefined;
-  return `has no access to ${nearest}: change the owner of that directory, or choose another --data-dir`;
+  return `cannot access ${nearest}: change the owner of that directory, or use a different --data-dir`;
 }
 
 /** Runs the command with the service's privileges. Returns why it failed, or undefined if it succeeded. */

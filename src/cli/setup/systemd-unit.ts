@@ -22,7 +22,7 @@ const UNIT_DIRECTORY = '/etc/systemd/system';
 /** Returns the account that the service will use. Throws with the reason if the unit cannot be written or could not start. */
 export function planService(paths: NodePaths): ServiceAccount {
   if (!existsSync(UNIT_DIRECTORY))
-    throw new Error(`--service needs systemd, but ${UNIT_DIRECTORY} does not exist; nothing was changed`);
+    throw new Error(`--service requires systemd, but ${UNIT_DIRECTORY} does not exist; nothing was changed`);
   try {
     accessSync(UNIT_DIRECTORY, constants.W_OK);
   } catch (error) {

@@ -16,14 +16,15 @@ interface JoinTokenOptions {
 
 export function registerJoinToken(program: Command): void {
   program
-    .command('ticket')
-    .description('show what to type on a new machine, to make it one of this cluster')
-    .option('--hours <number>', `how long it lets machines in (default ${DEFAULT_TTL_HOURS})`)
+    .command('join-token')
+    .alias('ticket')
+    .description('create a join token and print the command that adds a new node to this cluster')
+    .option('--hours <number>', `number of hours until the token expires (default: ${DEFAULT_TTL_HOURS})`)
     .action(async ({ hours }: JoinTokenOptions) => {
       const cluster = await findLocalMembership();
       if (cluster === undefined)
         throw new Error(
-          'no cluster of `talus init` is on this machine, or it belongs to another user: run this where a node is, as the user whose data it is',
+          'no node created by `talus init` or `talus join` was found on this machine, or it belongs to another user: run this command on a cluster node, as the owner of its data directory',
         );
       const ttlHours = hours === undefined ? DEFAULT_TTL_HOURS : integerOption('hours', 1)(hours);
       process.stdout.write(`${formatJoinCommand(cluster, ttlHours)}\n`);

@@ -140,7 +140,7 @@ export class ChildProcesses {
     child.on('close', (code, signal) => {
       this.children.delete(name);
       if (this.stopping) return;
-      const exitDescription = signal === null ? `ended with code ${code}` : `was ended by ${signal}`;
+      const exitDescription = signal === null ? `exited with code ${code}` : `was terminated by ${signal}`;
       const lastLine = stderrTail
         .trim()
         .split('\n')

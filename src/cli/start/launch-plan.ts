@@ -73,7 +73,7 @@ async function planWithSeparatePm(
   checkConsistency(pmAddresses, nodes);
   if (pm.bootstrapNodes > nodes.length)
     throw new Error(
-      `the cluster would wait for ${pm.bootstrapNodes} nodes, and ${nodes.length} are started: unset TALUS_BOOTSTRAP_NODES`,
+      `the cluster would wait for ${pm.bootstrapNodes} nodes, but only ${nodes.length} would be started: unset TALUS_BOOTSTRAP_NODES`,
     );
   const claims = [
     { host: pm.host, port: pm.port, processName: 'pm-1', purpose: 'the gRPC port' },
@@ -95,7 +95,7 @@ async function planWithBuiltInPm(
   const { files, nodes } = await planNodes(settings, { pm: pmAddresses, ...builtIn }, env);
   checkConsistency(pmAddresses, nodes);
   if (!nodes.every(({ bootstrap }) => bootstrap))
-    throw new Error('the nodes would not found a cluster: unset TALUS_BOOTSTRAP');
+    throw new Error('the nodes would not bootstrap a cluster: unset TALUS_BOOTSTRAP');
   await checkPorts(nodes.flatMap(portClaims), env);
   return { pm: nodes[0]!, pmAddresses, files };
 }
@@ -134,11 +134,11 @@ function checkConsistency(pmAddresses: readonly string[], nodes: readonly NodeCo
   const foreign = nodes.flatMap((node) => node.pm).find(isForeign);
   if (foreign !== undefined)
     throw new Error(
-      `the nodes would join the cluster of the placement manager at ${foreign}, and \`talus start\` runs one of its own at ` +
-        `${pmAddresses[0]}: unset TALUS_PM, or run \`talus node\` to add a node to a cluster`,
+      `the nodes would join the cluster of the placement manager at ${foreign}, but \`talus start\` runs its own at ` +
+        `${pmAddresses[0]}: unset TALUS_PM, or use \`talus node\` to add a node to an existing cluster`,
     );
   if (new Set(nodes.map(({ name }) => name)).size < nodes.length)
-    throw new Error(`all nodes would be called ${nodes[0]!.name}: unset TALUS_NAME`);
+    throw new Error(`all nodes would be named ${nodes[0]!.name}: unset TALUS_NAME`);
 }
 
 /** Whether two addresses are the same: loopback has several names. */
@@ -175,13 +175,17 @@ async function checkPorts(claims: readonly PortClaim[], env: Environment): Promi
   const used = new Map<number, string>();
   const variables = PORT_VARIABLES.filter((name) => env[name] !== undefined);
   const remedy =
-    variables.length === 0 ? 'choose another --port or --pm-port' : `unset ${variables.join(' and ')}`;
+    variables.length === 0 ? 'use a different --port or --pm-port' : `unset ${variables.join(' and ')}`;
   for (const { port, processName, purpose } of claims) {
     const other = used.get(port);
     if (other !== undefined)
-      throw new Error(`port ${port} is both ${other} and ${purpose} of ${processName}: ${remedy}`);
+      throw new Error(
+        `port ${port} is assigned to both ${other} and ${purpose} of ${processName}: ${remedy}`,
+      );
     if (port > 65535)
-      throw new Error(`port ${port} (${purpose} of ${processName}) is beyond 65535: choose a lower --port`);
+      throw new Error(
+        `port ${port} (${purpose} of ${processName}) is greater than 65535: use a lower --port`,
+      );
     used.set(port, `${purpose} of ${processName}`);
   }
   for (const { host, port, processName, purpose } of claims)

@@ -125,7 +125,7 @@ function waitUntilReady(child: ChildProcess): Promise<void> {
     });
     child.once('error', reject);
     child.once('close', (code, signal) =>
-      reject(new Error(stderr.trim() || `talus start ended before it was ready (${signal ?? code})`)),
+      reject(new Error(stderr.trim() || `talus start exited before it was ready (${signal ?? code})`)),
     );
   });
 }

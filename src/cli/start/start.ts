@@ -28,36 +28,53 @@ import { waitForNpmExit } from './npm-parent.js';
 const port = z.int().min(1).max(65535);
 
 const startSchema = z.object({
-  nodes: z.int().min(1).max(64).default(3).describe('node processes'),
-  slots: z.int().min(1).max(16384).default(1).describe('least slots of table default, when it is made'),
+  nodes: z.int().min(1).max(64).default(3).describe('number of nodes'),
+  slots: z
+    .int()
+    .min(1)
+    .max(16384)
+    .default(1)
+    .describe('minimum number of slots in the default table; applies when the table is created'),
   replicas: z
     .literal([1, 3, 5, 7])
     .optional()
-    .describe('replicas of table default (default 3, or the nodes or hosts if fewer)'),
+    .describe(
+      'number of replicas in the default table (default: 3, or the number of nodes or hosts if lower)',
+    ),
   leader: z
     .string()
     .min(1)
     .optional()
-    .describe('node that shall lead all slots, for example node-1 (default: leaders are spread)'),
+    .describe(
+      'preferred leader for all slots, for example node-1 (default: leaders are spread across the nodes)',
+    ),
   hosts: z
     .int()
     .min(1)
     .max(64)
     .optional()
-    .describe('pretend that the nodes run on so many hosts: two replicas of a slot never share one'),
-  port: port.default(9221).describe('RESP port of node 1; the others follow, cluster ports are 100 higher'),
-  pmPort: port.default(9300).describe('gRPC port of PM; its HTTP port is one higher'),
-  dataDir: z.string().min(1).default(DEFAULT_START_DIRECTORY).describe('folder for everything'),
+    .describe('number of hosts to simulate; two replicas of a slot are never placed on the same host'),
+  port: port
+    .default(9221)
+    .describe(
+      'client (RESP) port of the first node; further nodes use consecutive ports, and Redis Cluster ports are 100 higher',
+    ),
+  pmPort: port.default(9300).describe('gRPC port of the placement manager (PM); its HTTP port is one higher'),
+  dataDir: z
+    .string()
+    .min(1)
+    .default(DEFAULT_START_DIRECTORY)
+    .describe('directory for the data, configuration and logs of all processes'),
   metadata: z
     .string()
     .regex(/^(embedded|etcds?:\/\/[^/\s]+(\/\S*)?)$/, '"embedded" or "etcd://host:port"')
     .optional()
-    .describe('where a PM process keeps metadata: embedded, or etcd://host:port (default embedded)'),
+    .describe('metadata store of a separate PM process: embedded or etcd://host:port (default: embedded)'),
   manager: z
     .boolean()
     .default(false)
     .describe(
-      'the nodes of a new cluster carry PM, unless metadata is set; a cluster that exists stays as it is',
+      'run PM inside the nodes instead of as a separate process; ignored if --metadata is set or the cluster already exists',
     ),
 });
 
@@ -72,7 +89,7 @@ const READY_POLL_MS = 200;
 const SLOW_START_MS = 60_000;
 
 export function registerStart(program: Command): void {
-  const command = program.command('start').description('run a whole cluster on this machine');
+  const command = program.command('start').description('run a local cluster on this machine');
   addConfigOptions(command, startSchema).action(async (options: { readonly config?: string }) => {
     const config = loadConfig(startSchema, {
       file: options.config,
@@ -111,7 +128,7 @@ async function runCluster(config: StartConfig): Promise<void> {
       const kind = name.startsWith('pm') ? 'pm' : 'node';
       const file = join(config.dataDir, name, `${kind}.yaml`);
       process.stdout.write(
-        `${name} ${exitDescription}; start it again with: npx talus ${kind} --config ${file}\n`,
+        `${name} ${exitDescription}; to restart it, run: npx talus ${kind} --config ${file}\n`,
       );
     });
     await stopped;
@@ -137,10 +154,12 @@ function validatePlacement(config: StartConfig): void {
   if (leader !== undefined && !nodeNames(config).includes(leader))
     throw new Error(`leader: ${JSON.stringify(leader)} is not one of node-1 to node-${nodes}`);
   if (hosts !== undefined && hosts > nodes)
-    throw new Error(`hosts: ${hosts} are more than the ${nodes} nodes: choose more --nodes or fewer --hosts`);
+    throw new Error(
+      `hosts: ${hosts} exceeds the number of nodes (${nodes}): increase --nodes or decrease --hosts`,
+    );
   if (hosts !== undefined && replicas > hosts)
     throw new Error(
-      `replicas: ${replicas} need as many hosts, and --hosts is ${hosts}: two of a slot never share one`,
+      `replicas: ${replicas} replicas require ${replicas} hosts, but --hosts is ${hosts}: two replicas of a slot cannot share a host`,
     );
 }
 
@@ -163,7 +182,7 @@ async function prepare(settings: LaunchSettings, environment: NodeJS.ProcessEnv)
     return plan;
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
-    throw code === undefined ? error : new Error(`data-dir ${directory} cannot be written: ${code}`);
+    throw code === undefined ? error : new Error(`cannot write to data-dir ${directory}: ${code}`);
   }
 }
 
@@ -230,7 +249,7 @@ async function waitUntilReady(
       warned = true;
       const risks = cluster?.risks?.map(({ text }) => `  ${text}\n`).join('') ?? '';
       process.stdout.write(
-        `still waiting: ${alive} nodes up, ${slotsWithLeader} slots led; the logs are in ${config.dataDir}/*/log\n${risks}`,
+        `still waiting for the cluster: ${formatCount(alive, 'node')} up, ${formatCount(slotsWithLeader, 'slot')} with a leader; see the logs in ${config.dataDir}/*/log\n${risks}`,
       );
     }
     await pause(env, READY_POLL_MS);
@@ -245,7 +264,7 @@ function printBanner(
   cluster: AdminCluster,
   builtInPmAddresses: readonly string[] | undefined,
 ): void {
-  const processes = `${config.nodes} nodes ${builtInPmAddresses === undefined ? 'and PM run here' : 'run here, and carry PM'}`;
+  const processes = `started ${formatCount(config.nodes, 'node')} ${builtInPmAddresses === undefined ? 'and a separate PM' : 'with built-in PM'}`;
   const isDefaultPm =
     config.pmPort === 9300 &&
     (builtInPmAddresses === undefined || resolve(config.dataDir) === resolve(DEFAULT_START_DIRECTORY));
@@ -253,18 +272,18 @@ function printBanner(
   const lastPort = config.port + config.nodes - 1;
   const table = cluster.tables.find(({ name }) => name === 'default')!;
   const lines = [
-    `${processes}; data in ${config.dataDir}${describePlacement(config)}`,
-    `  any client      redis-cli -p ${config.port}            (ports ${config.port}-${lastPort}: any node takes any key)`,
+    `${processes}; data directory: ${config.dataDir}${describePlacement(config)}`,
+    `  Redis client    redis-cli -p ${config.port}            (ports ${config.port}-${lastPort}; every node serves every key)`,
     `  cluster client  redis-cli -c -p ${config.port + 100}         (ports ${config.port + 100}-${lastPort + 100})`,
     `  status          npx talus status${isDefaultPm ? '' : ` --pm ${pm}`}`,
     `  admin API       127.0.0.1:${config.pmPort} (gRPC with reflection), http://127.0.0.1:${config.pmPort + 1}/metrics`,
-    `  board           http://127.0.0.1:${config.pmPort + 1}/board/`,
+    `  dashboard       http://127.0.0.1:${config.pmPort + 1}/board/`,
     `table default: ${formatCount(table.slots, 'slot')}, ${formatReplicaCount(table)}, every slot has a leader: ready`,
   ];
   process.stdout.write(`${lines.join('\n')}\n`);
 }
 
 function describePlacement({ leader, hosts }: StartConfig): string {
-  const simulated = hosts === undefined ? '' : `; as on ${hosts} hosts`;
-  return leader === undefined ? simulated : `${simulated}; ${leader} leads`;
+  const simulated = hosts === undefined ? '' : `; simulating ${formatCount(hosts, 'host')}`;
+  return leader === undefined ? simulated : `${simulated}; preferred leader: ${leader}`;
 }

@@ -121,14 +121,14 @@ function showLog({ node }: Session, args: Args): Reply {
 function unsupportedFileCommand(name: 'load' | 'save', summary: string): LocalCommand {
   const local = (): never => {
     throw new CommandError(
-      'ERR This Redis instance is not configured to use an ACL file, and needs none: the cluster keeps its users by itself',
+      'ERR This Redis instance is not configured to use an ACL file. Talus stores users in the cluster automatically',
     );
   };
   return { name: `acl|${name}`, summary, since: '6.0.0', complexity: 'O(1)', arity: 2, ...ADMIN, local };
 }
 
-const load = unsupportedFileCommand('load', 'Refused: there is no ACL file.');
-const save = unsupportedFileCommand('save', 'Refused: users are kept by the cluster, without being told.');
+const load = unsupportedFileCommand('load', 'Not supported: Talus does not use an ACL file.');
+const save = unsupportedFileCommand('save', 'Not supported: users are stored in the cluster automatically.');
 
 const help = {
   name: 'acl|help',
@@ -141,24 +141,24 @@ const help = {
   local: () =>
     helpReply('acl', [
       'CAT [<category>]',
-      '    The categories, or the commands of one.',
+      '    List all command categories, or the commands in <category>.',
       'DELUSER <username> [<username> ...]',
-      '    Remove users, and close their connections.',
+      '    Delete users and close their connections.',
       'DRYRUN <username> <command> [<arg> ...]',
-      '    May the user run this command? It is not run.',
+      '    Check whether the user may run the command, without running it.',
       'GENPASS [<bits>]',
-      '    A random password.',
+      '    Generate a random password.',
       'GETUSER <username>',
-      '    What the user may do.',
+      "    Return the user's flags, password hashes and permissions.",
       'LIST',
-      '    All users with their rules.',
+      '    List all users with their rules.',
       'LOG [<count> | RESET]',
-      '    Who was denied what on this node.',
+      '    List the failed logins and denied commands on this node, or clear the list.',
       'SETUSER <username> [<rule> ...]',
-      '    Make or change a user, on all nodes.',
+      '    Create or modify a user on all nodes.',
       'USERS',
-      '    The names of all users.',
+      '    List the names of all users.',
       'WHOAMI',
-      '    The user of this connection.',
+      '    Return the user name of the current connection.',
     ]),
 } as const satisfies LocalCommand;

@@ -167,7 +167,7 @@ function checkDefaultUserRules({ context }: Session, rules: Args): Args {
   const changesPassword = others.some((rule) => PASSWORD_RULE.test(rule.toString('latin1')));
   if (!changesPassword && !(hasNoPass && context.users.defaultUserHasPassword)) return others;
   throw new CommandError(
-    "ERR the default user's password is that of table default: an operator sets it (talus table password default)",
+    "ERR the default user's password is the password of table default; change it with 'talus table password default'",
   );
 }
 
@@ -180,7 +180,7 @@ function checkTableGrants(
   const table = after.find((name) => !before.includes(name) && !context.mayGrant(name));
   if (table === undefined) return;
   throw new CommandError(
-    `ERR there is no table '${table}', or it has a password that this connection has not shown`,
+    `ERR table '${table}' does not exist, or this connection has not authenticated for it`,
   );
 }
 
@@ -202,7 +202,9 @@ function ensureAdminRemains(
     return new Permissions(userName, user, registry).check({ spec, argv }) === undefined;
   };
   if ([...changed, ...others].some(mayAdminister)) return after;
-  throw new CommandError('ERR nobody would be left who may change users: make another one that may, first');
+  throw new CommandError(
+    'ERR this change would leave no user who can run ACL SETUSER; create another such user first',
+  );
 }
 
 const SETUSER = ['acl', 'setuser', 'someone'].map((arg) => Buffer.from(arg));

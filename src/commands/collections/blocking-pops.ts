@@ -166,7 +166,7 @@ function validateMultiPop(ends: readonly [string, string]): (args: Args) => void
 const blmpop = {
   name: 'blmpop',
   summary:
-    'Pops elements from the first of several lists that has any. Blocks until one is available otherwise. Deletes the list if the last element was popped.',
+    'Pops elements from the first non-empty list. Blocks until an element is available otherwise. Deletes the list if the last element was popped.',
   group: 'list',
   ...flagsAndCategories(['list', 'blocking'], ['write', 'blocking']),
   ...MULTI_POP,
@@ -182,7 +182,7 @@ const blmpop = {
 const bzmpop = {
   name: 'bzmpop',
   summary:
-    'Removes and returns members by score from the first of several sorted sets that has any. Blocks until one is available otherwise. Deletes the sorted set if the last member was popped.',
+    'Removes and returns members by score from the first non-empty sorted set. Blocks until a member is available otherwise. Deletes the sorted set if the last member was popped.',
   group: 'sorted-set',
   ...flagsAndCategories(['sortedset', 'blocking'], ['write', 'blocking']),
   ...MULTI_POP,
@@ -238,27 +238,27 @@ const brpoplpush = {
 } as const satisfies WriteCommand;
 
 const POP_SUMMARY_SUFFIX =
-  'Blocks until one is available otherwise. Deletes the key if the last element was popped.';
+  'Blocks until an element is available otherwise. Deletes the key if the last element was popped.';
 
 export const blockingPopCommands = [
   listPopCommand(
     'blpop',
-    `Removes and returns the first element of the first list that has any. ${POP_SUMMARY_SUFFIX}`,
+    `Removes and returns the first element of the first non-empty list. ${POP_SUMMARY_SUFFIX}`,
   ),
   listPopCommand(
     'brpop',
-    `Removes and returns the last element of the first list that has any. ${POP_SUMMARY_SUFFIX}`,
+    `Removes and returns the last element of the first non-empty list. ${POP_SUMMARY_SUFFIX}`,
   ),
   blmpop,
   blmove,
   brpoplpush,
   sortedSetPopCommand(
     'bzpopmin',
-    `Removes and returns the member with the lowest score from the first sorted set that has any. ${POP_SUMMARY_SUFFIX}`,
+    `Removes and returns the member with the lowest score from the first non-empty sorted set. ${POP_SUMMARY_SUFFIX}`,
   ),
   sortedSetPopCommand(
     'bzpopmax',
-    `Removes and returns the member with the highest score from the first sorted set that has any. ${POP_SUMMARY_SUFFIX}`,
+    `Removes and returns the member with the highest score from the first non-empty sorted set. ${POP_SUMMARY_SUFFIX}`,
   ),
   bzmpop,
 ] as const satisfies readonly WriteCommand[];

@@ -82,7 +82,7 @@ export const multiPopCommands = [
   {
     name: 'lmpop',
     summary:
-      'Returns and removes elements from the first list among several that has any. Deletes the list if the last element was popped.',
+      'Removes and returns elements from the first non-empty list. Deletes the list if the last element was popped.',
     group: 'list',
     ...flagsAndCategories('list', ['write']),
     ...COMMON,
@@ -97,7 +97,7 @@ export const multiPopCommands = [
   {
     name: 'zmpop',
     summary:
-      'Returns and removes the lowest- or highest-scoring members of the first sorted set among several that has any. Deletes the sorted set if the last member was popped.',
+      'Removes and returns the lowest- or highest-scoring members of the first non-empty sorted set. Deletes the sorted set if the last member was popped.',
     group: 'sorted-set',
     ...flagsAndCategories('sortedset', ['write']),
     ...COMMON,

@@ -36,10 +36,10 @@ import { INTERNAL_ERROR } from './errors.js';
 import { applyMetadataTxn } from './metadata-txn.js';
 
 /** Nothing of the unit was done, nor will be. */
-const ABORTED = error('TRYAGAIN the unit was given up');
+const ABORTED = error('TRYAGAIN transaction aborted');
 
 /** What the unit has read may not be so any more. */
-const CONFLICT = error('TRYAGAIN the keys were changed');
+const CONFLICT = error('TRYAGAIN keys changed during the transaction');
 
 export function readInternalCommand(view: View, command: InternalCommand): Reply {
   switch (command.kind) {

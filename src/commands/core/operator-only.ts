@@ -7,7 +7,7 @@ import type { Session } from '../server/session.js';
 import { type Args, CommandError, type LocalCommand } from './command-spec.js';
 
 const NOT_AN_OPERATOR =
-  'NOPERM this command concerns all clients of the node, and needs the password of the default user';
+  "NOPERM this command affects all clients of the node and requires the default user's password";
 
 export function operatorOnly(handler: LocalCommand['local']): LocalCommand['local'] {
   return (session: Session, args: Args) => {

@@ -116,7 +116,7 @@ function matchReply(match: GeoMatch, { shape, withDistance, withHash, withCoordi
 const COMMON = {
   group: 'geo',
   complexity:
-    'O(N+log(M)) where N is the number of elements near the area searched, and M the number of all.',
+    'O(N+log(M)) where N is the number of elements near the searched area and M is the total number of elements.',
 } as const;
 const READ_SPEC = { ...COMMON, ...flagsAndCategories('geo', ['readonly']), keys: READ_KEY } as const;
 

@@ -34,11 +34,11 @@ const NOT_AN_ARRAY = 'not an array';
 
 const arrappend = {
   name: 'json.arrappend',
-  summary: "Appends JSON values to a path's arrays.",
+  summary: 'Appends JSON values to the arrays at a path.',
   since: '1.0.0',
   level: 6,
   group: 'json',
-  complexity: 'O(1) for each value, for a path to one array.',
+  complexity: 'O(1) for each value when the path matches a single array.',
   arity: -4,
   ...flagsAndCategories('json', ['write', 'denyoom']),
   keys: UPDATE_KEY,
@@ -52,11 +52,11 @@ const arrappend = {
 
 const arrinsert = {
   name: 'json.arrinsert',
-  summary: "Inserts JSON values into a path's arrays, before the element at an index.",
+  summary: 'Inserts JSON values before the given index in the arrays at a path.',
   since: '1.0.0',
   level: 6,
   group: 'json',
-  complexity: 'O(log(N)) for each value, for a path to one array of N elements.',
+  complexity: 'O(log(N)) for each value when the path matches a single array of N elements.',
   arity: -5,
   ...flagsAndCategories('json', ['write', 'denyoom']),
   keys: UPDATE_KEY,
@@ -90,7 +90,7 @@ function insertEach(txn: Txn, args: Args, first: number, insertIndex: (items: Js
 
 const arrindex = {
   name: 'json.arrindex',
-  summary: "Returns where a JSON value stands first in a path's arrays.",
+  summary: 'Returns the index of the first occurrence of a JSON value in the arrays at a path.',
   since: '1.0.0',
   level: 6,
   group: 'json',
@@ -133,8 +133,9 @@ function findIndex(items: JsonArray, target: Json, start: number, stop: number):
 const arrlen = {
   ...PATH_READ_SPEC,
   name: 'json.arrlen',
-  summary: "Returns the length of a path's arrays.",
-  complexity: 'O(1) for a path to one value, else O(N) where N is the size of the document.',
+  summary: 'Returns the length of the arrays at a path.',
+  complexity:
+    'O(1) when the path matches a single value, otherwise O(N) where N is the size of the document.',
   read(view, args) {
     const path = pathArgument(args, 2);
     const document = findDocument(view, args[1]!);
@@ -162,11 +163,11 @@ function parsePopOptions(args: Args): PopOptions {
 
 const arrpop = {
   name: 'json.arrpop',
-  summary: "Removes an element of a path's arrays, and returns it.",
+  summary: 'Removes and returns an element from the arrays at a path.',
   since: '1.0.0',
   level: 6,
   group: 'json',
-  complexity: 'O(log(N)) for a path to one array of N elements.',
+  complexity: 'O(log(N)) when the path matches a single array of N elements.',
   arity: -2,
   ...flagsAndCategories('json', ['write']),
   keys: READ_DELETE_KEY,
@@ -199,7 +200,7 @@ function clampPopIndex({ length }: JsonArray, index: number): number {
 
 const arrtrim = {
   name: 'json.arrtrim',
-  summary: "Removes all elements of a path's arrays but a range.",
+  summary: 'Trims the arrays at a path to the given range of elements.',
   since: '1.0.0',
   level: 6,
   group: 'json',

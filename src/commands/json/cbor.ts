@@ -34,7 +34,7 @@ const TYPED_ARRAYS: ReadonlyMap<number, readonly [width: number, read: ReadNumbe
 export function decodeCbor(bytes: Buffer): Json {
   const reader = new CborReader(bytes);
   const value = reader.value(0);
-  if (reader.at < bytes.length) throw new MalformedValue('bytes after a document');
+  if (reader.at < bytes.length) throw new MalformedValue('trailing bytes after CBOR document');
   return value;
 }
 
@@ -44,7 +44,7 @@ class CborReader {
   constructor(private readonly bytes: Buffer) {}
 
   value(depth: number): Json {
-    if (depth > DEPTH_MAX) throw new MalformedValue('a document that is too deep');
+    if (depth > DEPTH_MAX) throw new MalformedValue('JSON document is nested too deeply');
     const first = this.take(1)[0]!;
     const [major, info] = [first >> 5, first & 31];
     switch (major) {
@@ -63,7 +63,7 @@ class CborReader {
       case MAJOR.tag:
         return this.typedArray(Number(this.argument(info)));
       case MAJOR.bytes:
-        throw new MalformedValue('bytes in a document');
+        throw new MalformedValue('CBOR byte string is not valid in a JSON document');
       default:
         return this.simple(info);
     }
@@ -84,7 +84,7 @@ class CborReader {
       case 27:
         return requireFinite(this.take(8).readDoubleBE());
       default:
-        throw new MalformedValue(`a value of the unknown kind ${info}`);
+        throw new MalformedValue(`unknown CBOR simple value ${info}`);
     }
   }
 
@@ -99,7 +99,7 @@ class CborReader {
 
   private name(): string {
     const first = this.take(1)[0]!;
-    if (first >> 5 !== MAJOR.text) throw new MalformedValue('a name that is no text');
+    if (first >> 5 !== MAJOR.text) throw new MalformedValue('CBOR map key is not a text string');
     return this.text(first & 31);
   }
 
@@ -111,9 +111,9 @@ class CborReader {
     const [width, read] = TYPED_ARRAYS.get(tag) ?? [];
     const first = this.take(1)[0]!;
     if (width === undefined || read === undefined || first >> 5 !== MAJOR.bytes)
-      throw new MalformedValue(`a value with the unknown tag ${tag}`);
+      throw new MalformedValue(`unsupported CBOR tag ${tag}`);
     const bytes = this.take(this.length(first & 31));
-    if (bytes.length % width !== 0) throw new MalformedValue('a part of a number');
+    if (bytes.length % width !== 0) throw new MalformedValue('CBOR typed array ends with a partial element');
     return new PlainArray(
       Array.from({ length: bytes.length / width }, (_, i) => {
         const value = read(bytes, i * width);
@@ -124,7 +124,8 @@ class CborReader {
 
   private length(info: number): number {
     const length = this.argument(info);
-    if (length > this.bytes.length - this.at) throw new MalformedValue('a length beyond the end');
+    if (length > this.bytes.length - this.at)
+      throw new MalformedValue('CBOR length exceeds the remaining input');
     return Number(length);
   }
 
@@ -134,18 +135,18 @@ class CborReader {
     if (info === 25) return BigInt(this.take(2).readUInt16BE());
     if (info === 26) return BigInt(this.take(4).readUInt32BE());
     if (info === 27) return this.take(8).readBigUInt64BE();
-    throw new MalformedValue(`a number of the unknown length ${info}`);
+    throw new MalformedValue(`invalid CBOR length encoding ${info}`);
   }
 
   private take(count: number): Buffer {
-    if (count > this.bytes.length - this.at) throw new MalformedValue('an end too early');
+    if (count > this.bytes.length - this.at) throw new MalformedValue('unexpected end of CBOR input');
     this.at += count;
     return this.bytes.subarray(this.at - count, this.at);
   }
 }
 
 function requireFinite(value: number): number {
-  if (!Number.isFinite(value)) throw new MalformedValue('a number that is none in JSON');
+  if (!Number.isFinite(value)) throw new MalformedValue('NaN or infinity is not valid in a JSON document');
   return value;
 }
 

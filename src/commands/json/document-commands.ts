@@ -35,11 +35,11 @@ export function jsonTextWeight(args: Args): number {
 
 const set = {
   name: 'json.set',
-  summary: 'Stores a JSON value as a document, or at a path in one.',
+  summary: 'Sets the JSON value at a path, or creates a document.',
   since: '1.0.0',
   level: 6,
   group: 'json',
-  complexity: 'O(M+N) where M is the size of the old value and N that of the new one.',
+  complexity: 'O(M+N) where M is the size of the old value and N is the size of the new value.',
   arity: -4,
   ...flagsAndCategories('json', ['write', 'denyoom']),
   keys: UPDATE_KEY,
@@ -113,7 +113,8 @@ const mset = {
   since: '2.6.0',
   level: 6,
   group: 'json',
-  complexity: 'O(K*(M+N)) where K is the number of keys, M the size of an old value and N that of a new one.',
+  complexity:
+    'O(K*(M+N)) where K is the number of keys, M is the size of an old value and N is the size of a new value.',
   arity: -4,
   ...flagsAndCategories('json', ['write', 'denyoom']),
   keys: new KeySpecs([
@@ -151,11 +152,11 @@ const mset = {
 
 const merge = {
   name: 'json.merge',
-  summary: 'Merges a JSON value into the values at a path; null takes members away.',
+  summary: 'Merges a JSON value into the values at a path. A null value deletes the member.',
   since: '2.6.0',
   level: 6,
   group: 'json',
-  complexity: 'O(M+N) where M is the size of the old value and N that of the new one.',
+  complexity: 'O(M+N) where M is the size of the old value and N is the size of the new value.',
   arity: 4,
   ...flagsAndCategories('json', ['write', 'denyoom']),
   keys: UPDATE_KEY,
@@ -177,11 +178,11 @@ const merge = {
 
 const del = {
   name: 'json.del',
-  summary: 'Deletes the values at a path, or the document.',
+  summary: 'Deletes the values at a path, or the entire document.',
   since: '1.0.0',
   level: 6,
   group: 'json',
-  complexity: 'O(N) where N is the size of what is deleted.',
+  complexity: 'O(N) where N is the size of the deleted values.',
   arity: -2,
   ...flagsAndCategories('json', ['write']),
   keys: DELETE_KEY,
@@ -213,7 +214,7 @@ const forget = { ...del, name: 'json.forget' } as const satisfies WriteCommand;
 
 const clear = {
   name: 'json.clear',
-  summary: 'Empties the arrays and objects at a path, and sets its numbers to 0.',
+  summary: 'Empties the arrays and objects at a path, and sets numbers to 0.',
   since: '2.0.0',
   level: 6,
   group: 'json',

@@ -63,7 +63,7 @@ export function findRelabelWindow(label: number, count: number, countIn: (window
     const window = { from, to: from + 2 ** bits };
     if (countIn(window) + count <= capacity) return window;
   }
-  throw new Error('an array with more elements than labels');
+  throw new Error('JSON array has too many elements to relabel');
 }
 
 /** For all that lie in the window. */

@@ -202,7 +202,8 @@ const type = {
   ...PATH_READ_SPEC,
   name: 'json.type',
   summary: 'Returns the types of the values at a path.',
-  complexity: 'O(1) for a path to one value, else O(N) where N is the size of the document.',
+  complexity:
+    'O(1) when the path matches a single value, otherwise O(N) where N is the size of the document.',
   read(view, args) {
     const path = pathArgument(args, 2);
     const document = findDocument(view, args[1]!);
@@ -215,7 +216,7 @@ const type = {
 const objkeys = {
   ...PATH_READ_SPEC,
   name: 'json.objkeys',
-  summary: "Returns the names of the members of a path's objects.",
+  summary: 'Returns the member names of the objects at a path.',
   complexity: 'O(N) where N is the number of members.',
   read(view, args) {
     const path = pathArgument(args, 2);
@@ -238,8 +239,9 @@ function findDocumentForPath(view: View, key: Buffer, { isLegacy }: Path): JsonD
 const objlen = {
   ...PATH_READ_SPEC,
   name: 'json.objlen',
-  summary: "Returns how many members a path's objects have.",
-  complexity: 'O(1) for a path to one value, else O(N) where N is the size of the document.',
+  summary: 'Returns the number of members in the objects at a path.',
+  complexity:
+    'O(1) when the path matches a single value, otherwise O(N) where N is the size of the document.',
   read(view, args) {
     const path = pathArgument(args, 2);
     const document = findDocument(view, args[1]!);
@@ -255,8 +257,9 @@ const objlen = {
 const strlen = {
   ...PATH_READ_SPEC,
   name: 'json.strlen',
-  summary: "Returns the length of a path's strings, in bytes.",
-  complexity: 'O(1) for a path to one value, else O(N) where N is the size of the document.',
+  summary: 'Returns the length in bytes of the strings at a path.',
+  complexity:
+    'O(1) when the path matches a single value, otherwise O(N) where N is the size of the document.',
   read(view, args) {
     const path = pathArgument(args, 2);
     const document = findDocumentForPath(view, args[1]!, path);
@@ -270,7 +273,7 @@ const strlen = {
 const resp = {
   ...PATH_READ_SPEC,
   name: 'json.resp',
-  summary: 'Returns the values at a path as replies of the protocol.',
+  summary: 'Returns the values at a path in RESP form.',
   complexity: 'O(N) where N is the size of the values.',
   validate: (args: Args) => void parseRespPath(args),
   read(view, args, ctx) {
@@ -302,7 +305,7 @@ function respReply(value: Json, floatReply: (value: number) => Reply): Reply {
 
 const debug = {
   name: 'json.debug',
-  summary: 'Returns about how many bytes the values at a path take.',
+  summary: 'Returns the approximate size in bytes of the values at a path.',
   since: '1.0.0',
   level: 6,
   group: 'json',
@@ -328,6 +331,6 @@ const debug = {
   },
 } as const satisfies ReadCommand;
 
-const HELP = ['MEMORY <key> [path]', '    Return about the bytes that the values at <path> take.'];
+const HELP = ['MEMORY <key> [path]', '    Return the approximate size in bytes of the values at <path>.'];
 
 export const jsonReadCommands = [get, mget, type, objkeys, objlen, strlen, resp, debug] as const;

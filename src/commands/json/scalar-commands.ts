@@ -50,7 +50,8 @@ function arithmeticCommand(name: string, summary: string, arithmetic: Arithmetic
     since: '1.0.0',
     level: 6,
     group: 'json',
-    complexity: 'O(1) for a path to one value, else O(N) where N is the size of the document.',
+    complexity:
+      'O(1) when the path matches a single value, otherwise O(N) where N is the size of the document.',
     arity: 4,
     ...flagsAndCategories('json', ['write', 'denyoom']),
     keys: UPDATE_KEY,
@@ -82,17 +83,25 @@ function arithmeticCommand(name: string, summary: string, arithmetic: Arithmetic
   };
 }
 
-const numincrby = arithmeticCommand('json.numincrby', "Adds a number to a path's numbers.", {
-  onIntegers: (a, b) => a + b,
-  onFloats: (a, b) => a + b,
-});
+const numincrby = arithmeticCommand(
+  'json.numincrby',
+  'Increments the numbers at a path by the given number.',
+  {
+    onIntegers: (a, b) => a + b,
+    onFloats: (a, b) => a + b,
+  },
+);
 
-const nummultby = arithmeticCommand('json.nummultby', "Multiplies a path's numbers by a number.", {
-  onIntegers: (a, b) => a * b,
-  onFloats: (a, b) => a * b,
-});
+const nummultby = arithmeticCommand(
+  'json.nummultby',
+  'Multiplies the numbers at a path by the given number.',
+  {
+    onIntegers: (a, b) => a * b,
+    onFloats: (a, b) => a * b,
+  },
+);
 
-const numpowby = arithmeticCommand('json.numpowby', "Raises a path's numbers to a power.", {
+const numpowby = arithmeticCommand('json.numpowby', 'Raises the numbers at a path to the given power.', {
   onIntegers(base, exponent) {
     const isSmall = base >= -1n && base <= 1n;
     // Refused before it is computed: such a power could fill the memory.
@@ -105,7 +114,7 @@ const numpowby = arithmeticCommand('json.numpowby', "Raises a path's numbers to 
 
 const strappend = {
   name: 'json.strappend',
-  summary: "Appends a JSON string to a path's strings.",
+  summary: 'Appends a JSON string to the strings at a path.',
   since: '1.0.0',
   level: 6,
   group: 'json',
@@ -141,11 +150,12 @@ function stringArgument(bytes: Buffer): string {
 
 const toggle = {
   name: 'json.toggle',
-  summary: "Turns a path's booleans round.",
+  summary: 'Toggles the booleans at a path.',
   since: '2.0.0',
   level: 6,
   group: 'json',
-  complexity: 'O(1) for a path to one value, else O(N) where N is the size of the document.',
+  complexity:
+    'O(1) when the path matches a single value, otherwise O(N) where N is the size of the document.',
   arity: -2,
   ...flagsAndCategories('json', ['write', 'denyoom']),
   keys: UPDATE_KEY,

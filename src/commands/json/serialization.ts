@@ -53,7 +53,7 @@ function readDocument(elements: ElementReader, version: number): Json {
     case CBOR:
       return decodeCbor(elements.bytes());
     default:
-      throw new MalformedValue(`a document of the unknown encoding ${version}`);
+      throw new MalformedValue(`unknown JSON encoding version ${version}`);
   }
 }
 
@@ -66,7 +66,7 @@ function parseDocumentText(text: Buffer): Json {
 }
 
 function readNode(elements: ElementReader, depth: number): Json {
-  if (depth > DEPTH_MAX) throw new MalformedValue('a document that is too deep');
+  if (depth > DEPTH_MAX) throw new MalformedValue('JSON document is nested too deeply');
   const kind = elements.count();
   switch (kind) {
     case NODE.null:
@@ -88,13 +88,13 @@ function readNode(elements: ElementReader, depth: number): Json {
     case NODE.object: {
       const map = new Map<string, Json>();
       for (let remaining = elements.count(); remaining > 0; remaining--) {
-        if (elements.count() !== NODE.member) throw new MalformedValue('a member without a name');
+        if (elements.count() !== NODE.member) throw new MalformedValue('JSON object member has no name');
         const name = elements.bytes().toString();
         map.set(name, readNode(elements, depth + 1));
       }
       return new PlainObject(map);
     }
     default:
-      throw new MalformedValue(`a node of the unknown type ${kind}`);
+      throw new MalformedValue(`unknown JSON node type ${kind}`);
   }
 }

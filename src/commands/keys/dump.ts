@@ -34,7 +34,7 @@ const EMPTY = Buffer.alloc(0);
 
 const dump = {
   name: 'dump',
-  summary: "Returns a key's value in the serialization of Redis.",
+  summary: "Returns a key's value in Redis' serialization format.",
   since: '2.6.0',
   level: 2,
   group: 'generic',
@@ -132,7 +132,7 @@ function parseRestoreOptions(args: Args): RestoreOptions {
 
 const restore = {
   name: 'restore',
-  summary: 'Creates a key from the serialization of a value, as DUMP gives it.',
+  summary: 'Creates a key from a serialized value, as returned by DUMP.',
   since: '2.6.0',
   level: 2,
   group: 'generic',

@@ -216,7 +216,8 @@ const flushdb = {
 const flushall = {
   ...flushdb,
   name: 'flushall',
-  summary: 'Removes all keys from all numbered databases; from a table that has a name, its own.',
+  summary:
+    'Removes all keys from all numbered databases. In a named table, removes only the keys of that table.',
   routing: 'databases',
 } as const satisfies WriteCommand;
 

@@ -39,11 +39,11 @@ export interface RangeOptions {
 
 const range = {
   name: 'talus.range',
-  summary: 'Returns keys of a table by range and what they hold, in the order of their names.',
+  summary: 'Returns the keys of a range-partitioned table and their values, ordered by key name.',
   since: '1.0.0',
   level: 2,
   group: 'generic',
-  complexity: 'O(log(N)+M) with M being the size of what is returned.',
+  complexity: 'O(log(N)+M) with M being the size of the result.',
   arity: -3,
   ...flagsAndCategories(['keyspace', 'dangerous'], ['readonly']),
   policy: { request: 'special', response: 'special' },

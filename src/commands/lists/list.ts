@@ -233,7 +233,7 @@ const ltrim = {
     'Removes elements from both ends of a list, keeping a range. Deletes the list if all elements were trimmed.',
   since: '1.0.0',
   level: 1,
-  complexity: 'O(log(N)) and the pages removed, where N is the length of the list.',
+  complexity: 'O(log(N)) plus the number of pages removed, where N is the length of the list.',
   arity: 4,
   ...WRITE_SPEC,
   validate: checkIndexes,

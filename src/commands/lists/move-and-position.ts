@@ -72,7 +72,7 @@ const lpos = {
   since: '6.0.6',
   level: 2,
   group: 'list',
-  complexity: 'O(N) where N is the number of elements looked at.',
+  complexity: 'O(N) where N is the number of elements compared.',
   arity: -3,
   ...flagsAndCategories('list', ['readonly']),
   keys: READ_KEY,

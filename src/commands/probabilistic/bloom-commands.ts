@@ -194,7 +194,7 @@ const insert = {
   ...WRITE_SPEC,
   name: 'bf.insert',
   summary:
-    "Adds one or more elements to a Bloom filter. Creates the filter with the options if it doesn't exist.",
+    "Adds one or more elements to a Bloom filter. Creates the filter with the given options if it doesn't exist.",
   complexity: 'O(k * n), where k is the number of hash functions and n is the number of elements.',
   arity: -4,
   keys: INSERT_KEY,
@@ -291,7 +291,7 @@ function formatLink(
 const debug = {
   ...READ_SPEC,
   name: 'bf.debug',
-  summary: 'Returns what each filter of a Bloom filter is made of.',
+  summary: 'Returns debugging information about each sub-filter of a Bloom filter.',
   complexity: 'O(n), where n is the number of filters.',
   arity: 2,
   keys: READ_KEY,
@@ -305,7 +305,7 @@ const debug = {
 const scandump = {
   ...READ_SPEC,
   name: 'bf.scandump',
-  summary: 'Begins an incremental save of a Bloom filter, or goes on with it.',
+  summary: 'Begins or continues an incremental save of a Bloom filter.',
   complexity: 'O(n), where n is the capacity.',
   arity: 3,
   keys: READ_KEY,

@@ -65,7 +65,7 @@ export const bloomType: ModuleType = {
     }
   },
   restore(txn, key, elements, version) {
-    if (version > VERSION) throw new MalformedValue(`a Bloom filter of the unknown encoding ${version}`);
+    if (version > VERSION) throw new MalformedValue(`unknown Bloom filter encoding version ${version}`);
     const size = elements.count();
     const count = elements.count(0xffff);
     const options = version >= SINCE_VERSION.options ? elements.count(0xffffffff) : 0;
@@ -78,8 +78,7 @@ export const bloomType: ModuleType = {
       expansion,
       links.map(({ link }) => link),
     );
-    if (!isValidBloomHeader(head))
-      throw new MalformedValue('a Bloom filter whose numbers contradict each other');
+    if (!isValidBloomHeader(head)) throw new MalformedValue('Bloom filter has an inconsistent header');
     const value = txn.editSparseBytes(key, 'MBbloom--');
     let from = 0;
     for (const { content } of links) {

@@ -52,7 +52,7 @@ function parseDimensions(args: Args): Size {
 const initbydim = {
   ...WRITE_SPEC,
   name: 'cms.initbydim',
-  summary: 'Creates a count-min sketch of so many counters.',
+  summary: 'Creates a count-min sketch with the given width and depth.',
   complexity: 'O(1)',
   arity: 4,
   keys: INSERT_KEY,
@@ -78,7 +78,7 @@ function sizeFromTolerances(args: Args): Size {
 const initbyprob = {
   ...WRITE_SPEC,
   name: 'cms.initbyprob',
-  summary: 'Creates a count-min sketch that errs so much with such a probability.',
+  summary: 'Creates a count-min sketch with the given error rate and probability.',
   complexity: 'O(1)',
   arity: 4,
   keys: INSERT_KEY,
@@ -239,7 +239,7 @@ const merge = {
   ...WRITE_SPEC,
   name: 'cms.merge',
   summary: 'Merges one or more sketches into another one.',
-  complexity: 'O(n), where n is the number of sketches, and of counters in each.',
+  complexity: 'O(n), where n is the total number of counters in all sketches.',
   arity: -4,
   keys: keys(keyAt(1, 'RW', 'update'), countedKeys(2, ['RO', 'access'])),
   validate: (args: Args) => void parseSources(args),

@@ -51,14 +51,15 @@ export const countMinType: ModuleType = {
     yield stringElement(value.slice(0, value.length));
   },
   restore(txn, key, elements, version) {
-    if (version > VERSION) throw new MalformedValue(`a sketch of the unknown encoding ${version}`);
+    if (version > VERSION) throw new MalformedValue(`unknown count-min sketch encoding version ${version}`);
     const width = elements.count();
     const depth = elements.count();
     const count = elements.integer();
     const counters = elements.bytes();
     elements.expectEnd();
     const isValid = width > 0 && depth > 0 && counters.length === countersBytes({ width, depth });
-    if (!isValid || counters.length > sketchBytesMax) throw new MalformedValue('counters of another number');
+    if (!isValid || counters.length > sketchBytesMax)
+      throw new MalformedValue('count-min sketch has an invalid number of counters');
     const value = txn.editSparseBytes(key, 'CMSk-TYPE');
     value.write(0, counters);
     value.save(encodeCountMinHeader({ width, depth, count }), counters.length);

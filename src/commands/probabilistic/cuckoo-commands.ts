@@ -140,7 +140,7 @@ const add = {
   ...WRITE_SPEC,
   name: 'cf.add',
   summary: "Adds an element to a cuckoo filter. Creates the filter if it doesn't exist.",
-  complexity: 'O(k + i), where k is the number of filters and i the number of moves.',
+  complexity: 'O(k + i), where k is the number of sub-filters and i is the maximum number of iterations.',
   arity: 3,
   keys: INSERT_KEY,
   write: (txn, args) => addOne(txn, args, false),
@@ -149,7 +149,8 @@ const add = {
 const addnx = {
   ...add,
   name: 'cf.addnx',
-  summary: "Adds an element to a cuckoo filter if it isn't there. Creates the filter if it doesn't exist.",
+  summary:
+    "Adds an element to a cuckoo filter unless it is already present. Creates the filter if it doesn't exist.",
   write: (txn, args) => addOne(txn, args, true),
 } as const satisfies WriteCommand;
 
@@ -180,8 +181,9 @@ const insert = {
   ...WRITE_SPEC,
   name: 'cf.insert',
   summary:
-    "Adds one or more elements to a cuckoo filter. Creates the filter with the capacity if it doesn't exist.",
-  complexity: 'O(n * (k + i)), where n is the number of elements, k that of filters and i that of moves.',
+    "Adds one or more elements to a cuckoo filter. Creates the filter with the given capacity if it doesn't exist.",
+  complexity:
+    'O(n * (k + i)), where n is the number of elements, k is the number of sub-filters and i is the maximum number of iterations.',
   arity: -4,
   keys: INSERT_KEY,
   validate: (args: Args) => void parseInsertOptions(args, 'cf.insert', false),
@@ -196,7 +198,7 @@ const insertnx = {
   ...insert,
   name: 'cf.insertnx',
   summary:
-    "Adds those elements to a cuckoo filter that aren't there. Creates the filter with the capacity if it doesn't exist.",
+    "Adds one or more elements to a cuckoo filter unless they are already present. Creates the filter with the given capacity if it doesn't exist.",
   validate: (args: Args) => void parseInsertOptions(args, 'cf.insertnx', true),
   write(txn, args) {
     const codes: Readonly<Record<InsertOutcome, number>> = { added: 1, there: 0, full: -1, 'too large': -1 };
@@ -226,7 +228,7 @@ const mexists = {
   ...READ_SPEC,
   name: 'cf.mexists',
   summary: 'Determines whether one or more elements are in a cuckoo filter.',
-  complexity: 'O(k * n), where k is the number of filters and n that of elements.',
+  complexity: 'O(k * n), where k is the number of sub-filters and n is the number of elements.',
   arity: -3,
   keys: READ_KEY,
   read(view, args) {
@@ -238,7 +240,7 @@ const mexists = {
 const count = {
   ...READ_SPEC,
   name: 'cf.count',
-  summary: 'Returns an estimate of how often an element is in a cuckoo filter.',
+  summary: 'Returns an estimate of the number of times an element is in a cuckoo filter.',
   complexity: 'O(k), where k is the number of filters.',
   arity: 3,
   keys: READ_KEY,
@@ -274,8 +276,8 @@ const del = {
 const compact = {
   ...commonSpecFields('cuckoo', '1.0.0', ['write']),
   name: 'cf.compact',
-  summary: 'Moves the elements of a cuckoo filter into as few filters as hold them.',
-  complexity: 'O(n), where n is the number of places in all filters.',
+  summary: 'Moves the elements of a cuckoo filter into as few sub-filters as possible.',
+  complexity: 'O(n), where n is the total capacity of all sub-filters.',
   arity: 2,
   keys: READ_UPDATE_KEY,
   write(txn, args) {
@@ -315,7 +317,7 @@ const info = {
 const debug = {
   ...READ_SPEC,
   name: 'cf.debug',
-  summary: 'Returns what a cuckoo filter is made of.',
+  summary: 'Returns debugging information about a cuckoo filter.',
   complexity: 'O(1)',
   arity: 2,
   keys: READ_KEY,
@@ -333,7 +335,7 @@ const debug = {
 const scandump = {
   ...READ_SPEC,
   name: 'cf.scandump',
-  summary: 'Begins an incremental save of a cuckoo filter, or goes on with it.',
+  summary: 'Begins or continues an incremental save of a cuckoo filter.',
   complexity: 'O(n), where n is the capacity.',
   arity: 3,
   keys: READ_KEY,

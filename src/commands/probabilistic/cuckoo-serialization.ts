@@ -42,7 +42,7 @@ export const cuckooType: ModuleType = {
     }
   },
   restore(txn, key, elements, version) {
-    if (version > VERSION) throw new MalformedValue(`a cuckoo filter of the unknown encoding ${version}`);
+    if (version > VERSION) throw new MalformedValue(`unknown cuckoo filter encoding version ${version}`);
     const isCurrentVersion = version === VERSION;
     const filters = elements.count(filtersMax);
     const buckets = elements.count();
@@ -56,15 +56,14 @@ export const cuckooType: ModuleType = {
         }
       : LEGACY_DEFAULTS;
     const head = { filters, buckets, elements: count, ...options };
-    if (!isValidCuckooHeader(head))
-      throw new MalformedValue('a cuckoo filter whose numbers contradict each other');
+    if (!isValidCuckooHeader(head)) throw new MalformedValue('cuckoo filter has an inconsistent header');
     const value = txn.editSparseBytes(key, 'MBbloomCF');
     let from = 0;
     for (let i = 0; i < filters; i++) {
       const storedBuckets = isCurrentVersion ? elements.count() : buckets;
       const content = elements.bytes();
       if (storedBuckets !== bucketCount(head, i) || content.length !== storedBuckets * head.bucketSize)
-        throw new MalformedValue('a cuckoo filter of another size');
+        throw new MalformedValue('cuckoo filter size does not match its header');
       value.write(from, content);
       from += content.length;
     }

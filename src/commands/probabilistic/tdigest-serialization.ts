@@ -34,17 +34,17 @@ export const tdigestType: ModuleType = {
     for (const { weight } of centroids) yield doubleElement(weight);
   },
   restore(txn, key, elements, version) {
-    if (version > VERSION) throw new MalformedValue(`a t-digest of the unknown encoding ${version}`);
+    if (version > VERSION) throw new MalformedValue(`unknown t-digest encoding version ${version}`);
     const [compression, lowest, highest] = [0, 1, 2].map(() => elements.double()) as [number, number, number];
     if (!(compression >= 1 && compression <= compressionMax))
-      throw new MalformedValue('a t-digest of another size');
+      throw new MalformedValue('t-digest compression is out of range');
     const [capacity, count] = [elements.count(), elements.count()];
     elements.count(0);
     const merges = elements.count();
     const mergedWeight = elements.double();
     elements.double();
     if (capacity !== centroidCapacity(compression) || count > capacity)
-      throw new MalformedValue('a t-digest of another size');
+      throw new MalformedValue('t-digest size does not match its compression');
     const means = Array.from({ length: count }, () => elements.double());
     const centroids = means.map((mean) => ({ mean, weight: elements.double() }));
     elements.expectEnd();

@@ -105,7 +105,7 @@ function incrementAll(
 const add = {
   ...WRITE_SPEC,
   name: 'topk.add',
-  summary: 'Adds elements to a top-k list. Returns those that they drive out.',
+  summary: 'Adds elements to a top-k list. Returns the elements that were evicted from the list.',
   complexity: 'O(n * depth), where n is the number of elements.',
   arity: -3,
   keys: UPDATE_KEY,
@@ -128,7 +128,8 @@ function parseIncrements(args: Args): readonly Increment[] {
 const incrby = {
   ...WRITE_SPEC,
   name: 'topk.incrby',
-  summary: 'Increases the counts of elements in a top-k list. Returns those that they drive out.',
+  summary:
+    'Increases the counts of elements in a top-k list. Returns the elements that were evicted from the list.',
   complexity: 'O(n * depth * increment), where n is the number of elements.',
   arity: -4,
   keys: UPDATE_KEY,
@@ -162,7 +163,7 @@ const query = {
 const count = {
   ...READ_SPEC,
   name: 'topk.count',
-  summary: 'Returns estimates of how often elements came.',
+  summary: 'Returns the estimated counts of one or more elements.',
   complexity: 'O(n * depth), where n is the number of elements.',
   arity: -3,
   keys: READ_KEY,
@@ -181,7 +182,7 @@ function isWithCount(arg: Buffer): boolean {
 const list = {
   ...READ_SPEC,
   name: 'topk.list',
-  summary: 'Returns the elements of a top-k list, the highest first.',
+  summary: 'Returns the elements of a top-k list, ordered by descending count.',
   complexity: 'O(k * log(k)).',
   arity: -2,
   keys: READ_KEY,

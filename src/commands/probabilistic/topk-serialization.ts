@@ -72,7 +72,7 @@ export const topKType: ModuleType = {
     for (const element of elements) yield stringElement(element);
   },
   restore(txn, key, elements, version) {
-    if (version > VERSION) throw new MalformedValue(`a top-k list of the unknown encoding ${version}`);
+    if (version > VERSION) throw new MalformedValue(`unknown top-k list encoding version ${version}`);
     const [k, width, depth] = [0, 1, 2].map(() => elements.count(UINT32_MAX)) as [number, number, number];
     const decay = elements.double();
     const cells = elements.bytes();
@@ -83,7 +83,7 @@ export const topKType: ModuleType = {
       heap.length !== HEAP_ENTRY_BYTES * k ||
       topKMemoryUsage({ k, width, depth }) > sketchBytesMax
     )
-      throw new MalformedValue('a top-k list of another size');
+      throw new MalformedValue('top-k list has an invalid size');
     const rows: Change[] = [];
     for (let at = 0; at < cells.length; at += CELL_BYTES) {
       const cell = decodeCounter(cells.subarray(at));

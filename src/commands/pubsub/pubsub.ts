@@ -41,7 +41,7 @@ function unsubscribeCommand(
 ): LocalCommand {
   return {
     name,
-    summary: `Stops listening to ${description}; without names to all of that kind.`,
+    summary: `Unsubscribes from the given ${description}, or from all of them if none are given.`,
     ...{ since, group: 'pubsub', complexity: 'O(N) where N is the number of names given.', arity: -1 },
     ...SUBSCRIBE_FLAGS,
     allowedWhileSubscribed: true,
@@ -52,11 +52,12 @@ function unsubscribeCommand(
 
 const publish = {
   name: 'publish',
-  summary: 'Posts a message to a channel; answers how many clients got it.',
+  summary: 'Posts a message to a channel and returns the number of clients that received it.',
   since: '2.0.0',
   level: 2,
   group: 'pubsub',
-  complexity: 'O(N+M) where N is the number of subscribers of the channel and M that of patterns.',
+  complexity:
+    'O(N+M) where N is the number of subscribers of the channel and M is the number of subscribed patterns.',
   arity: 3,
   ...PUBLISH_FLAGS,
   local: (session, args) => session.pubsub.publish('channel', args[1]!, args[2]!),
@@ -68,7 +69,7 @@ const publish = {
 
 const spublish = {
   name: 'spublish',
-  summary: 'Posts a message to a sharded channel; answers how many clients got it.',
+  summary: 'Posts a message to a sharded channel and returns the number of clients that received it.',
   since: '7.0.0',
   level: 2,
   group: 'pubsub',
@@ -86,7 +87,7 @@ const spublish = {
 function channelsCommand(name: string, kind: ChannelKind, since: string, description: string): LocalCommand {
   return {
     name,
-    summary: `Lists ${description} that somebody listens to.`,
+    summary: `Lists the ${description} that have at least one subscriber.`,
     ...{ since, group: 'pubsub', complexity: 'O(N) where N is the number of active channels.', arity: -2 },
     ...INTROSPECTION_FLAGS,
     local(session, args) {
@@ -124,7 +125,7 @@ async function countSubscribers(session: Session, kind: ChannelKind, names: Args
 
 const numpat: LocalCommand = {
   name: 'pubsub|numpat',
-  summary: 'Counts the patterns that somebody listens to.',
+  summary: 'Returns the number of patterns that have at least one subscriber.',
   since: '2.8.0',
   group: 'pubsub',
   complexity: 'O(N) where N is the number of patterns.',

@@ -74,7 +74,8 @@ export function addLibraries(
 
 export function storeLibraries(txn: Txn, libraries: readonly LoadedLibrary[]): void {
   const record = encodeLibraries(libraries);
-  if (record.length > BYTES_MAX) throw new CommandError('ERR the libraries take more than 8 MiB together');
+  if (record.length > BYTES_MAX)
+    throw new CommandError('ERR function libraries exceed the total size limit of 8 MiB');
   txn.putInternal(RECORD, libraries.length === 0 ? undefined : record);
 }
 

@@ -158,7 +158,7 @@ const load = {
     const name = SCRIPT_RECORD_PREFIX + digest;
     if (txn.internal(name) === undefined) {
       if (txn.internalBytes(SCRIPT_RECORD_PREFIX) + text.length > LOADED_BYTES_MAX)
-        throw new CommandError('ERR too many scripts are loaded: SCRIPT FLUSH removes them');
+        throw new CommandError('ERR too many scripts are loaded; use SCRIPT FLUSH to remove them');
       txn.putInternal(name, text);
     }
     return bulk(digest);
@@ -224,7 +224,7 @@ const debug = {
   ...COMMON,
   since: '3.2.0',
   name: 'script|debug',
-  summary: 'Sets the debug mode of server-side Lua scripts. There is none: NO is accepted.',
+  summary: 'Sets the debug mode of server-side Lua scripts. Only NO is supported.',
   complexity: 'O(1)',
   arity: 3,
   ...flagsAndCategories('scripting', ['noscript']),
@@ -243,15 +243,15 @@ const help = {
   local: () =>
     helpReply('script', [
       'DEBUG NO',
-      '    Accepted: there is no debugger.',
+      '    Do nothing: the script debugger is not supported.',
       'EXISTS <sha1> [<sha1> ...]',
-      '    Tell which of the scripts are loaded.',
+      '    Return whether each of the scripts is in the script cache.',
       'FLUSH [ASYNC|SYNC]',
-      '    Forget all scripts.',
+      '    Remove all scripts from the script cache.',
       'KILL',
-      '    There is never one to kill: scripts end by their budget.',
+      '    Always return NOTBUSY: scripts are stopped by their execution budget instead.',
       'LOAD <script>',
-      '    Keep a script without running it.',
+      '    Load a script into the script cache without executing it.',
     ]),
 } as const satisfies LocalCommand;
 

@@ -183,7 +183,7 @@ export const monitorCommand: LocalCommand = {
   summary: 'Listens for all requests that clients send to this node, in real time.',
   since: '1.0.0',
   group: 'server',
-  complexity: 'Depends on what clients ask for.',
+  complexity: 'Depends on the commands that clients send.',
   arity: 1,
   ...flagsAndCategories([], ['admin', ...CONNECTION_FLAGS]),
   local: operatorOnly((session) => {

@@ -7,7 +7,7 @@ import type { Session } from './session.js';
 
 export const unblock = {
   name: 'client|unblock',
-  summary: 'Unblocks a client of the node that waits in a blocking command.',
+  summary: 'Unblocks a client of this node that is blocked by a blocking command.',
   since: '5.0.0',
   group: 'connection',
   complexity: 'O(1)',

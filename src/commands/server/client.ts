@@ -105,7 +105,8 @@ function acceptOnOrOff(_session: Session, args: Args): Reply {
 
 const noEvict = {
   name: 'client|no-evict',
-  summary: 'Sets the client eviction mode of the connection; nothing is evicted here.',
+  summary:
+    'Sets the client eviction mode of the connection. Has no effect, because Talus does not evict clients.',
   since: '7.0.0',
   group: 'connection',
   complexity: 'O(1)',
@@ -116,7 +117,8 @@ const noEvict = {
 
 const noTouch = {
   name: 'client|no-touch',
-  summary: 'Controls whether commands affect the last access of keys; none is kept here.',
+  summary:
+    'Controls whether commands update key access times. Has no effect, because Talus does not record them.',
   since: '7.2.0',
   group: 'connection',
   complexity: 'O(1)',
@@ -161,26 +163,26 @@ const help = {
       'KILL <ip:port>',
       '    Close the connection from this address.',
       'KILL <option> <value> [<option> <value> ...]',
-      '    Close the connections that all options name: ID, ADDR, LADDR, USER, TYPE, MAXAGE;',
-      '    SKIPME no: the one that asks, too.',
+      '    Close the connections that match all options: ID, ADDR, LADDR, USER, TYPE, MAXAGE.',
+      '    With SKIPME no, the current connection can be closed too.',
       'LIST [<option> <value> ...]',
-      "    Show the node's connections, or those that the options name.",
+      "    Return information about this node's connections, optionally filtered by the options.",
       'NO-EVICT (ON|OFF)',
-      '    Accepted; nothing is evicted.',
+      '    Accepted for compatibility. Clients are never evicted.',
       'NO-TOUCH (ON|OFF)',
-      '    Accepted; no last access of keys is kept.',
+      '    Accepted for compatibility. Key access times are not recorded.',
       'PAUSE <timeout> [WRITE|ALL]',
-      '    Let requests to this node wait for <timeout> milliseconds.',
+      '    Suspend all, or only write, commands on this node for <timeout> milliseconds.',
       'REPLY (ON|OFF|SKIP)',
-      '    Answer the requests of this connection, none of them, or all but the next.',
+      '    Turn replies on or off for this connection, or skip the next reply.',
       'SETINFO <option> <value>',
       '    Set client meta attr. Options are LIB-NAME and LIB-VER.',
       'SETNAME <name>',
       '    Assign the name <name> to the current connection.',
       'UNBLOCK <clientid> [TIMEOUT|ERROR]',
-      '    End the wait of a client in a blocking command.',
+      '    Unblock a client that is blocked by a blocking command.',
       'UNPAUSE',
-      '    End the pause.',
+      '    End the current client pause.',
     ]),
 } as const satisfies LocalCommand;
 

@@ -290,7 +290,7 @@ const getkeysinslot = subcommand(
 const slotstats = subcommand(
   {
     name: 'cluster|slot-stats',
-    summary: 'Returns what the hash slots that this node leads hold, and have cost it.',
+    summary: 'Returns key counts and usage statistics for the hash slots that this node leads.',
     since: '8.2.0',
     local: slotStats,
   },
@@ -313,7 +313,7 @@ const help = subcommand({
       'COUNTKEYSINSLOT <slot>',
       '    Return the number of keys in <slot>.',
       'GETKEYSINSLOT <slot> <count>',
-      '    Return key names in <slot>, <count> at most.',
+      '    Return up to <count> key names in <slot>.',
       'INFO',
       '    Return information about the cluster.',
       'KEYSLOT <key>',
@@ -327,8 +327,8 @@ const help = subcommand({
       '    Return information about slot range mappings and the nodes associated with them.',
       'SLOT-STATS SLOTSRANGE <start-slot> <end-slot>',
       'SLOT-STATS ORDERBY <metric> [LIMIT <limit>] [ASC|DESC]',
-      '    Return the keys of the hash slots that this node leads and, with cluster-slot-stats-enabled,',
-      '    cpu-usec, network-bytes-in and network-bytes-out of what clients have asked of them.',
+      '    Return the key count of each hash slot that this node leads. With cluster-slot-stats-enabled,',
+      '    also return cpu-usec, network-bytes-in and network-bytes-out.',
       'SLOTS',
       '    Return information about slots range mappings. Each range is made of:',
       '    start, end, master and replicas IP addresses, ports and ids',
@@ -365,6 +365,9 @@ function readModeCommand(name: 'readonly' | 'readwrite', summary: string): Local
 
 export const clusterCommands = [
   cluster,
-  readModeCommand('readonly', 'Reads are served by the replica on this node, linearizable.'),
-  readModeCommand('readwrite', 'Reads go to the leader again.'),
+  readModeCommand(
+    'readonly',
+    "Lets this node's replicas serve the connection's reads. Reads remain linearizable.",
+  ),
+  readModeCommand('readwrite', "Sends the connection's reads to the leader again."),
 ] as const;

@@ -37,7 +37,7 @@ function getConfig(session: Session, args: Args): Reply {
 
 const set = {
   name: 'config|set',
-  summary: 'Sets configuration parameters of this node in-flight, all or none.',
+  summary: 'Atomically sets configuration parameters of this node at runtime.',
   since: '2.0.0',
   group: 'server',
   complexity: 'O(N) when N is the number of configuration parameters provided',
@@ -55,7 +55,7 @@ const set = {
 
 const rewrite = {
   name: 'config|rewrite',
-  summary: "Refused: a node's configuration file is written by its operator.",
+  summary: 'Not supported: Talus never writes to the configuration file.',
   since: '2.8.0',
   group: 'server',
   complexity: 'O(1)',
@@ -63,14 +63,14 @@ const rewrite = {
   ...ADMIN,
   local: () =>
     error(
-      'ERR CONFIG REWRITE is not supported: what CONFIG SET changed lasts until the node stops, ' +
-        'write it into its configuration file to keep it',
+      'ERR CONFIG REWRITE is not supported: changes made with CONFIG SET last until the node stops; ' +
+        'add them to the configuration file to make them permanent',
     ),
 } as const satisfies LocalCommand;
 
 const resetstat = {
   name: 'config|resetstat',
-  summary: "Resets the node's statistics that INFO shows.",
+  summary: "Resets this node's INFO statistics.",
   since: '2.0.0',
   group: 'server',
   complexity: 'O(1)',
@@ -95,11 +95,11 @@ const help = {
       'GET <pattern>',
       '    Return parameters matching the glob-like <pattern> and their values.',
       'SET <directive> <value> [<directive> <value> ...]',
-      '    Change settings of this node until it stops, all of them or none.',
+      '    Atomically change settings of this node. The changes last until the node stops.',
       'RESETSTAT',
-      '    Let the counters of INFO begin anew.',
+      '    Reset the statistics reported by INFO.',
       'REWRITE',
-      '    Refused: the configuration file is yours.',
+      '    Not supported. Edit the configuration file instead.',
     ]),
 } as const satisfies LocalCommand;
 

@@ -111,7 +111,7 @@ async function authenticate(
 
 const auth = {
   name: 'auth',
-  summary: 'Authenticates the connection, for a table if one is named.',
+  summary: 'Authenticates the connection, optionally as a named user or for a named table.',
   since: '1.0.0',
   group: 'connection',
   complexity: 'O(1)',

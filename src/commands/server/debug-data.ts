@@ -20,13 +20,16 @@ export const debugDataCommands: Readonly<Record<string, DebugCommand>> = {
     arity: 2,
     help: [
       'DIGEST',
-      '    A hex signature of the selected database: the one that Redis gives where no other has keys.',
+      "    Return a hex signature of the selected database. It equals Redis' if no other database has keys.",
     ],
     run: digestOfDatabase,
   },
   'digest-value': {
     arity: -2,
-    help: ['DIGEST-VALUE <key> [<key> ...]', "    Redis' hex signatures of the values of these keys."],
+    help: [
+      'DIGEST-VALUE <key> [<key> ...]',
+      '    Return a Redis-compatible hex signature of the value of each key.',
+    ],
     run: async ({ node, table }, args) => ({
       kind: 'array',
       items: await mapInBatches(args.slice(2), async (key) =>
@@ -38,7 +41,7 @@ export const debugDataCommands: Readonly<Record<string, DebugCommand>> = {
     arity: 3,
     help: [
       'OBJECT <key>',
-      '    The encoding that Redis would choose for the value, and its length in a dump.',
+      '    Return the encoding that Redis would use for the value, and its serialized length.',
     ],
     run: describeValue,
   },
@@ -46,7 +49,7 @@ export const debugDataCommands: Readonly<Record<string, DebugCommand>> = {
     arity: -3,
     help: [
       'POPULATE <count> [<prefix>] [<size>]',
-      '    Create <count> string keys named <prefix>:<num>, `key` if not given. Those that are there stay.',
+      '    Create <count> string keys named <prefix>:<num> (default prefix: key). Existing keys are not changed.',
     ],
     run: populate,
   },

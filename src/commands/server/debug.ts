@@ -55,7 +55,7 @@ const COMMANDS: Readonly<Record<string, DebugCommand>> = {
   ...debugDataCommands,
   error: {
     arity: 3,
-    help: ['ERROR <string>', '    Answer an error with this text, for tests of clients.'],
+    help: ['ERROR <string>', '    Return an error with this text. Useful for testing clients.'],
     run: (_session, args) => error(args[2]!.toString()),
   },
   log: {
@@ -70,7 +70,7 @@ const COMMANDS: Readonly<Record<string, DebugCommand>> = {
     arity: 3,
     help: [
       'PROTOCOL <type>',
-      '    Answer an example of a type: string, integer, double, null, array, set, map, verbatim, true, false.',
+      '    Return an example value of a type: string, integer, double, null, array, set, map, verbatim, true, false.',
     ],
     run: (_session, args) => exampleReply(args[2]!.toString('latin1').toLowerCase()),
   },
@@ -78,18 +78,18 @@ const COMMANDS: Readonly<Record<string, DebugCommand>> = {
     arity: -2,
     help: [
       'RELOAD',
-      '    Write all that is new to the disk of this node, and let go of what is in memory: what is',
-      '    asked next is read from the disk.',
+      '    Checkpoint all changes on this node and evict the data from memory, so that subsequent',
+      '    commands read it from disk.',
     ],
     run: reload,
   },
-  loadaof: { arity: 2, help: ['LOADAOF', '    The same.'], run: reload },
+  loadaof: { arity: 2, help: ['LOADAOF', '    Same as RELOAD.'], run: reload },
   'set-active-expire': {
     arity: 3,
     help: [
       'SET-ACTIVE-EXPIRE <0|1>',
-      '    0: keys whose time has come are removed only with other writes to their slot, or when somebody',
-      '    asks for them.',
+      '    Setting it to 0 disables background expiry. Expired keys are then removed only by other writes',
+      '    to their slot, or when they are accessed.',
     ],
     run({ node }, args) {
       node.debug.setActiveExpiry(parseInteger(args[2]!) !== 0);
@@ -108,14 +108,17 @@ const COMMANDS: Readonly<Record<string, DebugCommand>> = {
     arity: 4,
     help: [
       'STRINGMATCH-LEN <pattern> <string>',
-      '    1 if the glob-like <pattern> matches <string>, else 0.',
+      '    Return 1 if the glob-like <pattern> matches <string>, and 0 otherwise.',
     ],
     run: (_session, args) => integer(globMatches(args[2]!, args[3]!) ? 1 : 0),
   },
 };
 
 async function reload({ node: { debug } }: Session, args: Args): Promise<Reply> {
-  if (args.length > 2) return error('ERR DEBUG RELOAD takes no options here: there is no file to load from');
+  if (args.length > 2)
+    return error(
+      'ERR DEBUG RELOAD options are not supported, because Talus does not reload from an RDB file',
+    );
   await debug.reload();
   return OK;
 }

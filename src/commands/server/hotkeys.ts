@@ -25,7 +25,7 @@ const SAMPLE_MAX = 2 ** 31 - 1;
 const start = {
   ...SHARED,
   name: 'hotkeys|start',
-  summary: 'Begins to look for the keys of this node that take the most time, or the most bytes.',
+  summary: 'Starts tracking the keys on this node that use the most CPU time or network bytes.',
   complexity: 'O(1)',
   arity: -2,
   local: operatorOnly(async (session, args) => {
@@ -128,7 +128,7 @@ function mergeRanges(ranges: readonly Range[]): readonly Range[] {
 const stop = {
   ...SHARED,
   name: 'hotkeys|stop',
-  summary: 'Ends the search for hot keys; what it has found stays.',
+  summary: 'Stops hot key tracking and keeps the results.',
   complexity: 'O(1)',
   arity: 2,
   local: operatorOnly(({ node: { hotKeys } }) => {
@@ -141,7 +141,7 @@ const stop = {
 const reset = {
   ...SHARED,
   name: 'hotkeys|reset',
-  summary: 'Forgets what the last search for hot keys has found.',
+  summary: 'Discards the results of hot key tracking.',
   complexity: 'O(1)',
   arity: 2,
   local: operatorOnly(({ node: { hotKeys } }) => {
@@ -154,7 +154,7 @@ const reset = {
 const get = {
   ...SHARED,
   name: 'hotkeys|get',
-  summary: 'Returns the hottest keys of this node that the last search has found, or has found so far.',
+  summary: 'Returns the hottest keys on this node from the current or last tracking session.',
   complexity: 'O(K) where K is the number of hotkeys returned.',
   arity: 2,
   local: operatorOnly(async (session) => {
@@ -218,15 +218,15 @@ const help = {
     helpReply('hotkeys', [
       'START METRICS <count> [CPU] [NET] [COUNT <k>] [DURATION <seconds>] [SAMPLE <ratio>]',
       '      [SLOTS <count> <slot> ...]',
-      '    Begin to look for the <k> keys (10 if not given, 64 at most) that take the most time of the',
-      '    processor, or the most bytes, for so many seconds or until STOP. SAMPLE looks at one of',
-      '    <ratio> commands. SLOTS chooses hash slots, on the cluster port.',
+      '    Start tracking the <k> keys (default: 10, maximum: 64) that use the most CPU time or network',
+      '    bytes, for <seconds> or until STOP. SAMPLE measures only one in <ratio> commands.',
+      '    SLOTS limits tracking to the given hash slots (cluster port only).',
       'GET',
-      '    What has been found.',
+      '    Return the results of the current or last tracking session.',
       'STOP',
-      '    End the search, and keep what it has found.',
+      '    Stop tracking and keep the results.',
       'RESET',
-      '    Forget it.',
+      '    Discard the results.',
     ]),
 } as const satisfies LocalCommand;
 

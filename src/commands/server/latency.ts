@@ -4,6 +4,7 @@
  * Spikes are those beyond `latency-monitor-threshold`, in classes: `command`, and `fast-command` for those that Redis calls fast.
  */
 import { array, bulk, error, integer, map, type Reply } from '../../resp/reply.js';
+import { plural } from '../../util/plural.js';
 import { CONNECTION_FLAGS, flagsAndCategories } from '../core/command-flags.js';
 import { type Args, CommandError, type LocalCommand } from '../core/command-spec.js';
 import { wrongSubcommandUse } from '../core/errors.js';
@@ -93,18 +94,18 @@ function doctorReport({ node }: Session): string {
   const { thresholdMs } = node.spikes;
   const series = node.spikes.series();
   if (thresholdMs === 0 && series.length === 0) {
-    return 'Nothing is watched. CONFIG SET latency-monitor-threshold <milliseconds> begins it on this node.\n';
+    return 'Latency monitoring is disabled. Enable it on this node with CONFIG SET latency-monitor-threshold <milliseconds>.\n';
   }
   if (series.length === 0) return `No command took ${thresholdMs} ms or more on this node.\n`;
   const lines = series.map(({ event, maxMs, spikes }) => {
     const meanMs = Math.round(spikes.reduce((sum, { ms }) => sum + ms, 0) / spikes.length);
-    return `${event}: ${spikes.length} seconds with spikes, ${meanMs} ms on average, ${maxMs} ms at most, ${frequency(spikes)}.`;
+    return `${event}: ${plural(spikes.length, 'spike')}, average ${meanMs} ms, maximum ${maxMs} ms, ${frequency(spikes)}.`;
   });
   return `${[
     ...lines,
     '',
-    'SLOWLOG GET names the slow commands. Where all kinds of them are slow, also those that read and write little,',
-    'look at what the node shares with others: its disk (writes wait for a sync), its cores, the network to its peers.',
+    'Use SLOWLOG GET to list the slow commands. If all commands are slow, even those that access little data,',
+    "check the node's shared resources: its disk (writes wait for a sync), its CPU, and the network to its peers.",
   ].join('\n')}\n`;
 }
 
@@ -152,17 +153,17 @@ const help = {
   local: () =>
     helpReply('latency', [
       'DOCTOR',
-      '    What was slow, in words.',
+      '    Return a human-readable latency analysis report.',
       'GRAPH <event>',
-      '    The spikes of <event> as a graph.',
+      '    Return an ASCII graph of the latency spikes of <event>.',
       'HISTOGRAM [<command> ...]',
-      '    How long calls of these commands, or of all, took.',
+      '    Return a cumulative latency histogram for the given commands (default: all).',
       'HISTORY <event>',
-      '    The spikes of <event>, with their times.',
+      '    Return the time and latency of each spike of <event>.',
       'LATEST',
-      '    The latest spike of each event, and the worst of all time.',
+      '    Return the latest spike and the all-time maximum of each event.',
       'RESET [<event> ...]',
-      '    Forget the spikes of these events, or of all.',
+      '    Reset the latency data of the given events (default: all).',
     ]),
 } as const satisfies LocalCommand;
 

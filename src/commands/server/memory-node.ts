@@ -45,14 +45,14 @@ const stats = {
 const doctor = {
   ...SHARED,
   name: 'memory|doctor',
-  summary: 'Outputs a memory problems report of this node.',
+  summary: 'Reports memory problems on this node.',
   async local(session): Promise<Reply> {
     const infoNumber = await readInfoNumbers(session);
     const isFull = infoNumber('pool_bytes') > infoNumber('pool_bytes_max') * FULL_SHARE;
-    if (!isFull) return textReply('The data that this node uses fits into its memory.\n');
+    if (!isFull) return textReply("This node's working set fits in memory.\n");
     return textReply(
-      `This node holds as much data in memory as it may (pool-bytes), and reads the rest from its disk: ${infoNumber('pool_faults')} times ` +
-        'a command has waited for that since the start. Where reads are slow, give it a larger pool-bytes, or more nodes.\n',
+      `This node's buffer pool is full (pool-bytes), so some data is read from disk. Page faults since startup: ${infoNumber('pool_faults')}. ` +
+        'If reads are slow, increase pool-bytes or add nodes.\n',
     );
   },
 } as const satisfies LocalCommand;
@@ -60,7 +60,7 @@ const doctor = {
 const purge = {
   ...SHARED,
   name: 'memory|purge',
-  summary: 'Accepted: memory that is free is given back without being asked.',
+  summary: 'Has no effect, because free memory is released automatically.',
   local: () => OK,
 } as const satisfies LocalCommand;
 

@@ -47,7 +47,7 @@ const list = {
 
 const load = {
   name: 'module|load',
-  summary: 'Rejected: modules cannot be loaded or unloaded.',
+  summary: 'Not supported: modules cannot be loaded or unloaded.',
   since: '4.0.0',
   complexity: 'O(1)',
   arity: -3,
@@ -84,7 +84,7 @@ const moduleCommand: LocalCommand = {
 
 const role = {
   name: 'role',
-  summary: 'Returns the replication role: any node takes writes.',
+  summary: 'Returns the replication role, which is always master because every node accepts writes.',
   since: '2.8.12',
   group: 'server',
   complexity: 'O(1)',

@@ -14,7 +14,7 @@ const SYNC_SPEC = {
 } as const;
 
 const NO_REPLICAS = error(
-  "ERR a Redis can't be a replica of Talus: redis-cli --rdb or talus export give it a copy",
+  'ERR Redis replicas of Talus are not supported; use redis-cli --rdb or talus export to copy the data',
 );
 
 const syncCommand = {
@@ -30,7 +30,7 @@ const syncCommand = {
 
 const psync = {
   name: 'psync',
-  summary: "Refused: a Redis can't be a replica of Talus.",
+  summary: 'Not supported: a Redis server cannot replicate from Talus.',
   since: '2.8.0',
   complexity: 'O(1)',
   arity: -3,
@@ -40,7 +40,7 @@ const psync = {
 
 const replconf = {
   name: 'replconf',
-  summary: 'Takes what a client says of itself before SYNC.',
+  summary: 'Sets options for a subsequent SYNC.',
   since: '3.0.0',
   group: 'server',
   complexity: 'O(1)',

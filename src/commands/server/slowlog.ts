@@ -14,7 +14,7 @@ const DEFAULT_COUNT = 10;
 
 const get = {
   name: 'slowlog|get',
-  summary: "Returns the slow log's entries of this node.",
+  summary: "Returns the entries of this node's slow log.",
   since: '2.2.12',
   complexity: 'O(N) where N is the number of entries returned',
   arity: -2,
@@ -75,12 +75,12 @@ const help = {
   local: () =>
     helpReply('slowlog', [
       'GET [<count>]',
-      '    The newest <count> slow commands of this node (10 if not given, -1 for all), each with',
-      '    its id, time, microseconds, words, and the address and name of the client.',
+      '    Return the newest <count> slow log entries of this node (default: 10, -1 for all). Each entry has',
+      '    an id, timestamp, duration in microseconds, arguments, client address and client name.',
       'LEN',
-      '    How many there are.',
+      '    Return the number of entries in the slow log.',
       'RESET',
-      '    Forget them.',
+      '    Clear the slow log.',
     ]),
 } as const satisfies LocalCommand;
 

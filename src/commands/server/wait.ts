@@ -11,7 +11,7 @@ import { NOT_POSITIVE } from '../core/errors.js';
 
 const wait = {
   name: 'wait',
-  summary: 'Blocks until the given number of other replicas have the last writes of the connection on disk.',
+  summary: "Blocks until the given number of other replicas have the connection's latest writes on disk.",
   since: '3.0.0',
   group: 'generic',
   complexity: 'O(1)',
@@ -27,7 +27,7 @@ const wait = {
 const waitAof = {
   name: 'waitaof',
   summary:
-    'Blocks until the last writes of the connection are on synced disks: of the leaders, and of the given number of other replicas.',
+    "Blocks until the connection's latest writes are synced to disk on the leaders and on the given number of other replicas.",
   since: '7.2.0',
   group: 'generic',
   complexity: 'O(1)',
@@ -47,7 +47,7 @@ const waitAof = {
 
 const INVALID_NUMLOCAL = 'ERR value is out of range, must be between 0 and 1';
 const NUMLOCAL_IN_ASYNC_TABLE =
-  'ERR WAITAOF cannot be used when numlocal is set in an async table: its leaders tell nobody when they have synced a write';
+  'ERR WAITAOF cannot be used when numlocal is set in an async table: its leaders do not report when a write is synced';
 
 /** More than any group has. */
 const REPLICAS_MAX = 1000;

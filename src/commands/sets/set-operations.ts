@@ -177,7 +177,7 @@ const sunionstore = {
 
 const sintercard = {
   name: 'sintercard',
-  summary: 'Returns the number of members of the intersect of multiple sets.',
+  summary: 'Returns the number of members in the intersection of multiple sets.',
   since: '7.0.0',
   level: 2,
   group: 'set',
@@ -232,10 +232,10 @@ function move(txn: Txn, [, from, to, member]: Args): boolean {
 }
 
 export const setOperationCommands = [
-  readCommand('sinter', 'Returns the intersect of multiple sets.', INTER_COMPLEXITY, INTER),
+  readCommand('sinter', 'Returns the intersection of multiple sets.', INTER_COMPLEXITY, INTER),
   storeCommand(
     'sinterstore',
-    'Stores the intersect of multiple sets in a key.',
+    'Stores the intersection of multiple sets in a key.',
     INTER_COMPLEXITY,
     'RW',
     INTER,

@@ -244,7 +244,7 @@ function sortByScore(scores: Scores): ScoredMember[] {
 }
 
 const COMPLEXITY =
-  'O(N*log(N)) with N being the number of elements in all sorted sets; an intersection only looks up in the larger ones.';
+  'O(N*log(N)) with N being the number of elements in all sorted sets. An intersection iterates only over the smallest one.';
 
 function readCommand(operation: Operation, summary: string): ReadCommand {
   const form: CommandForm = { name: `z${operation}`, operation, numKeysIndex: 1, form: 'read' };
@@ -321,7 +321,7 @@ const INTERCARD_FORM: CommandForm = {
 
 const zintercard = {
   name: 'zintercard',
-  summary: 'Returns the number of members of the intersect of multiple sorted sets.',
+  summary: 'Returns the number of members in the intersection of multiple sorted sets.',
   since: '7.0.0',
   level: 2,
   group: 'sorted-set',
@@ -339,8 +339,8 @@ const zintercard = {
 } as const satisfies ReadCommand;
 
 export const sortedSetOperationCommands = [
-  readCommand('inter', 'the intersect of multiple sorted sets.'),
-  storeCommand('inter', '2.0.0', 'the intersect of multiple sorted sets'),
+  readCommand('inter', 'the intersection of multiple sorted sets.'),
+  storeCommand('inter', '2.0.0', 'the intersection of multiple sorted sets'),
   zintercard,
   readCommand('union', 'the union of multiple sorted sets.'),
   storeCommand('union', '2.0.0', 'the union of multiple sorted sets'),

@@ -120,12 +120,12 @@ function parseMinIdle(args: Args, name: string): number {
 const xclaim = {
   name: 'xclaim',
   summary:
-    'Changes, or acquires, ownership of a message in a consumer group, as if the message was delivered a consumer group member.',
+    'Changes, or acquires, ownership of a message in a consumer group, as if the message was delivered to a consumer group member.',
   since: '5.0.0',
   level: 2,
   group: 'stream',
   complexity:
-    'O(M*log(N)) with N being the number of messages in the PEL of the consumer group, M of those claimed.',
+    'O(M*log(N)) with N being the number of messages in the PEL of the consumer group and M the number of messages claimed.',
   arity: -6,
   ...flagsAndCategories('stream', ['write', 'fast']),
   keys: UPDATE_KEY,
@@ -194,7 +194,7 @@ function clampDeliveryTime(atMs: number, nowMs: number): number {
 const xautoclaim = {
   name: 'xautoclaim',
   summary:
-    'Changes, or acquires, ownership of messages in a consumer group, as if the messages were delivered to as consumer group member.',
+    'Changes, or acquires, ownership of messages in a consumer group, as if the messages were delivered to a consumer group member.',
   since: '6.2.0',
   level: 2,
   group: 'stream',

@@ -100,7 +100,7 @@ const COMMON = {
   since: '8.2.0',
   level: 2,
   group: 'stream',
-  complexity: 'O(log(N)) for each entry and each group of the stream.',
+  complexity: 'O(log(N)) for each entry and each consumer group of the stream.',
   ...flagsAndCategories('stream', ['write', 'fast']),
   keys: DELETE_KEY,
 } as const;
@@ -108,7 +108,7 @@ const COMMON = {
 const xdelex = {
   ...COMMON,
   name: 'xdelex',
-  summary: 'Removes entries from a stream, with regard to the groups that have them pending.',
+  summary: 'Deletes entries from a stream, with control over the consumer groups that have them pending.',
   arity: -5,
   validate: (args: Args) => void parseOptions(2, args),
   write: (txn, args) => deleteWithMode(txn, args[1]!, parseOptions(2, args)),
@@ -117,7 +117,7 @@ const xdelex = {
 const xackdel = {
   ...COMMON,
   name: 'xackdel',
-  summary: 'Acknowledges entries for a group, and removes them from the stream.',
+  summary: 'Acknowledges entries for a consumer group and deletes them from the stream.',
   arity: -6,
   validate: (args: Args) => void parseOptions(3, args),
   write: (txn, args) => deleteWithMode(txn, args[1]!, parseOptions(3, args), args[2]!),

@@ -174,7 +174,7 @@ const deleteConsumer = {
   name: 'xgroup|delconsumer',
   summary: 'Deletes a consumer from a consumer group.',
   level: 2,
-  complexity: 'O(N*log(M)) where N is the number of entries that it has not acknowledged.',
+  complexity: 'O(N*log(M)) where N is the number of pending entries that the consumer owns.',
   arity: 5,
   ...flagsAndCategories('stream', ['write']),
   keys: keys(keyAt(2, 'RW', 'delete')),
@@ -203,15 +203,15 @@ const help = {
   local: () =>
     helpReply('xgroup', [
       'CREATE <key> <group> <id|$> [MKSTREAM] [ENTRIESREAD <count>]',
-      '    Create a group that reads what comes after <id>; MKSTREAM also makes the stream.',
+      '    Create a group that reads the entries after <id>. MKSTREAM creates the stream if needed.',
       'CREATECONSUMER <key> <group> <consumer>',
       '    Create a consumer in the group.',
       'DELCONSUMER <key> <group> <consumer>',
-      '    Remove a consumer, and forget what it has not acknowledged.',
+      '    Remove a consumer and discard its pending entries.',
       'DESTROY <key> <group>',
       '    Remove the group.',
       'SETID <key> <group> <id|$> [ENTRIESREAD <count>]',
-      '    Let the group go on after <id>.',
+      "    Set the group's last delivered ID.",
     ]),
 } as const satisfies LocalCommand;
 

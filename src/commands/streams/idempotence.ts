@@ -87,7 +87,7 @@ function parseLimits(args: Args): Partial<ProducerLimits> {
 
 const xcfgset = {
   name: 'xcfgset',
-  summary: 'Sets how long a stream remembers idempotent messages, and how many of each producer.',
+  summary: 'Sets how long a stream remembers idempotent messages, and how many it remembers per producer.',
   since: '8.6.0',
   level: 7,
   group: 'stream',
@@ -104,7 +104,8 @@ const xcfgset = {
 
 const xidmprecord = {
   name: 'xidmprecord',
-  summary: 'Records the producer and the idempotent ID of an existing entry: for tools that copy streams.',
+  summary:
+    'Records the producer and idempotent ID of an existing entry. Intended for tools that copy streams.',
   since: '8.6.2',
   level: 7,
   group: 'stream',

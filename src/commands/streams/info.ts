@@ -63,7 +63,7 @@ const stream = {
   ...COMMON,
   name: 'xinfo|stream',
   summary: 'Returns information about a stream.',
-  complexity: 'O(log(N)), and O(M) for the M entries shown by FULL.',
+  complexity: 'O(log(N)), plus O(M) for the M entries returned by FULL.',
   arity: -3,
   read(view, args, { nowMs }) {
     const target = requireStream(view, args[2]!);
@@ -263,11 +263,11 @@ const help = {
   local: () =>
     helpReply('xinfo', [
       'CONSUMERS <key> <group>',
-      '    Show the consumers of the group.',
+      '    Show the consumers of <group>.',
       'GROUPS <key>',
-      '    Show the groups of the stream.',
+      "    Show the stream's consumer groups.",
       'STREAM <key> [FULL [COUNT <count>]]',
-      '    Show the stream; with FULL also entries, groups and what is pending.',
+      '    Show information about the stream. FULL adds its entries, groups and pending entries.',
     ]),
 } as const satisfies LocalCommand;
 

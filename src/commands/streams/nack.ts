@@ -61,7 +61,7 @@ function parseCountedIds(args: Args, at: number): Args {
 
 const xnack = {
   name: 'xnack',
-  summary: 'Releases pending messages, so that other consumers of the group can claim them at once.',
+  summary: 'Releases pending messages so that other consumers in the group can claim them immediately.',
   since: '8.8.0',
   level: 7,
   group: 'stream',

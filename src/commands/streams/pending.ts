@@ -27,7 +27,7 @@ const xpending = {
   since: '5.0.0',
   level: 2,
   group: 'stream',
-  complexity: 'O(log(N)) for each consumer, or O(log(N)+M) with M being the number of entries looked at.',
+  complexity: 'O(log(N)) for each consumer, or O(log(N)+M) with M being the number of entries scanned.',
   arity: -3,
   ...flagsAndCategories('stream', ['readonly']),
   keys: READ_KEY,

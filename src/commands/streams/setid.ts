@@ -40,7 +40,7 @@ const idTooSmallMessage = (reference: string): string =>
 
 const xsetid = {
   name: 'xsetid',
-  summary: 'Sets the last ID and the counters of a stream: for tools that copy streams.',
+  summary: 'Sets the last ID and the counters of a stream. Intended for tools that copy streams.',
   since: '5.0.0',
   level: 2,
   group: 'stream',

@@ -48,7 +48,7 @@ const xadd = {
   since: '5.0.0',
   level: 2,
   group: 'stream',
-  complexity: 'O(log(N)), and O(M) where M entries are trimmed.',
+  complexity: 'O(log(N)), plus O(M) if M entries are trimmed.',
   arity: -5,
   ...flagsAndCategories('stream', ['write', 'denyoom', 'fast']),
   keys: UPDATE_KEY,

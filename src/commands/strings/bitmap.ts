@@ -60,7 +60,7 @@ const setbit = {
   since: '2.2.0',
   level: 2,
   group: 'bitmap',
-  complexity: 'O(1), and what lies between the end of the string and the bit.',
+  complexity: 'O(1), plus the number of bytes by which the string is extended.',
   arity: 4,
   ...flagsAndCategories('bitmap', ['write', 'denyoom']),
   keys: READ_UPDATE_KEY,

@@ -41,10 +41,10 @@ const delifeq = {
 const delex = {
   name: 'delex',
   summary:
-    'Deletes a key, optionally only if its string value, or the digest of it, equals the given one or does not.',
+    'Deletes a key, optionally only if its string value or digest matches or does not match the given one.',
   since: '8.4.0',
   level: 2,
-  complexity: 'O(1) without a condition, else O(N) where N is the length of the value.',
+  complexity: 'O(1) without a condition, otherwise O(N) where N is the length of the value.',
   arity: -2,
   ...DELETE_SPEC,
   validate: (args: Args) => void parseDeleteCondition(args),

@@ -86,7 +86,7 @@ function runSelfTest(counts: readonly number[]): Reply | undefined {
     });
     const estimate = cardinality(dense!);
     if (!Buffer.from(dense!).equals(sparse!) || Math.abs(estimate - count) > Math.max(1, count * ERROR_MAX))
-      return error(`ERR TESTFAILED ${count} elements are counted as ${estimate}`);
+      return error(`ERR TESTFAILED ${count} elements were estimated as ${estimate}`);
   }
   return undefined;
 }

@@ -66,7 +66,7 @@ const pfcount = {
   since: '2.8.9',
   level: 2,
   group: 'hyperloglog',
-  complexity: 'O(N) with N being the number of keys; each costs as much as its 16,384 registers.',
+  complexity: 'O(N) with N being the number of keys. Each key has 16,384 registers to merge.',
   arity: -2,
   ...flagsAndCategories('hyperloglog', ['readonly']),
   keys: keys(keysFrom(1, 'RW', 'access')),

@@ -15,7 +15,7 @@ import { checkValueLength, stringRecordBytes } from './value.js';
 
 const mget = {
   name: 'mget',
-  summary: 'Returns the string values of one or more keys, atomically for keys of one slot.',
+  summary: 'Returns the string values of one or more keys. Atomic for keys in the same slot.',
   since: '1.0.0',
   level: 1,
   group: 'string',
@@ -43,7 +43,7 @@ function stringReply(view: View, key: Buffer): Reply {
 
 const mset = {
   name: 'mset',
-  summary: 'Creates or modifies the string values of one or more keys, atomically for keys of one slot.',
+  summary: 'Creates or modifies the string values of one or more keys. Atomic for keys in the same slot.',
   since: '1.0.1',
   level: 1,
   group: 'string',

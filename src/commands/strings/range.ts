@@ -92,7 +92,7 @@ const setrange = {
   since: '2.2.0',
   level: 1,
   group: 'string',
-  complexity: 'O(N) where N is the length of what is written, zeros before it included.',
+  complexity: 'O(N) where N is the number of bytes written, including any zero padding.',
   arity: 4,
   ...flagsAndCategories('string', ['write', 'denyoom']),
   keys: UPDATE_KEY,

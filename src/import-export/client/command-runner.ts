@@ -43,7 +43,7 @@ export async function sendWithRetries(
 
 /** An error of the server that will not pass. */
 export class CommandRejected extends Error {
-  override readonly name = 'Refused';
+  override readonly name = 'CommandRejected';
 }
 
 function throwRejected(text: string): never {

@@ -48,8 +48,11 @@ export class RespClient {
   ) {
     socket.on('data', (chunk: Buffer) => this.receive(chunk));
     socket.on('error', (error) => this.fail(describeSocketError(error)));
-    socket.on('close', () => this.fail('it closed the connection'));
-    socket.on('timeout', () => this.pending.length > 0 && this.fail(`no answer for ${REPLY_TIMEOUT_MS} ms`));
+    socket.on('close', () => this.fail('closed by the server'));
+    socket.on(
+      'timeout',
+      () => this.pending.length > 0 && this.fail(`no reply within ${REPLY_TIMEOUT_MS} ms`),
+    );
     socket.setTimeout(REPLY_TIMEOUT_MS);
   }
 
@@ -74,8 +77,8 @@ export class RespClient {
     const [reply] = await this.sendAll([argv]);
     if (reply!.kind !== 'error') return reply!;
     if (isTransientError(reply!.text))
-      throw new Disconnected(`${this.server} can't answer yet: ${reply!.text}`);
-    throw new CommandRejected(`${this.server} refuses ${argv[0]}: ${reply!.text}`);
+      throw new Disconnected(`${this.server} is temporarily unavailable: ${reply!.text}`);
+    throw new CommandRejected(`${this.server} rejected ${argv[0]}: ${reply!.text}`);
   }
 
   close(): void {
@@ -99,7 +102,7 @@ export class RespClient {
 
   private dispatchReply(reply: Reply): void {
     const [first] = this.pending;
-    if (first === undefined) return this.fail('it answers what nobody asked');
+    if (first === undefined) return this.fail('received an unexpected reply');
     first.replies.push(reply);
     if (first.replies.length < first.count) return;
     this.pending.shift();
@@ -108,7 +111,7 @@ export class RespClient {
 
   private fail(reason: string): void {
     if (this.closeError !== undefined) return;
-    this.closeError = new Disconnected(`the connection to ${this.server} is lost: ${reason}`);
+    this.closeError = new Disconnected(`lost the connection to ${this.server}: ${reason}`);
     this.socket.destroy();
     for (const { reject } of this.pending.splice(0)) reject(this.closeError);
   }

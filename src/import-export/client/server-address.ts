@@ -35,7 +35,7 @@ export function isServerUrl(text: string): boolean {
 export function parseAddress(text: string): ServerAddress {
   const url = tryParseUrl(isServerUrl(text) ? text : `redis://${text}`);
   if (url === undefined || url.hostname === '' || url.search !== '' || url.hash !== '')
-    throw new Error(`${redactCredentials(text)} is no address of a server, expected ${URL_SYNTAX}`);
+    throw new Error(`${redactCredentials(text)} is not a valid server address, expected ${URL_SYNTAX}`);
   return {
     host: url.hostname.replace(/^\[|\]$/g, ''),
     port: url.port === '' ? DEFAULT_PORT : Number(url.port),
@@ -59,7 +59,9 @@ function decodeComponent(part: string): string | undefined {
   try {
     return decodeURIComponent(part);
   } catch {
-    throw new Error('the address has a % that is followed by no two hex digits: write %25 for it');
+    throw new Error(
+      'the address contains a % that is not followed by two hex digits: encode a literal % as %25',
+    );
   }
 }
 

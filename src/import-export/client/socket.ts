@@ -20,11 +20,11 @@ export function openSocket(address: ServerAddress): Promise<Socket> {
       : connect({ host, port });
     const fail = (reason: string): void => {
       socket.destroy();
-      reject(new LinkBroken(`${formatAddress(address)} can't be reached: ${reason}`));
+      reject(new LinkBroken(`cannot connect to ${formatAddress(address)}: ${reason}`));
     };
     socket
       .setNoDelay(true)
-      .setTimeout(CONNECT_TIMEOUT_MS, () => fail(`no answer within ${CONNECT_TIMEOUT_MS} ms`));
+      .setTimeout(CONNECT_TIMEOUT_MS, () => fail(`timed out after ${CONNECT_TIMEOUT_MS} ms`));
     socket.once('error', (error: NodeJS.ErrnoException) => fail(describeSocketError(error)));
     socket.once(isTls ? 'secureConnect' : 'connect', () => {
       socket.setTimeout(0).removeAllListeners('error').removeAllListeners('timeout');
@@ -33,21 +33,22 @@ export function openSocket(address: ServerAddress): Promise<Socket> {
   });
 }
 
-const CLIENT_CERTIFICATE_REQUIRED = 'it asks its clients for a certificate (--tls-cert-file, --tls-key-file)';
-const UNKNOWN_CA = 'its certificate is from an authority that is not known here (--tls-ca-file)';
+const CLIENT_CERTIFICATE_REQUIRED =
+  'the server requires a client certificate (use --tls-cert-file and --tls-key-file)';
+const UNKNOWN_CA = "the server's certificate is signed by an unknown CA (use --tls-ca-file)";
 const ERROR_DESCRIPTIONS: Readonly<Record<string, string>> = {
   ENOTFOUND: 'no such host',
-  EAI_AGAIN: 'its name is not found now',
-  ECONNREFUSED: 'nothing listens there',
-  ECONNRESET: 'it closed the connection',
-  EHOSTUNREACH: 'no route leads there',
+  EAI_AGAIN: 'temporary failure in name resolution',
+  ECONNREFUSED: 'connection refused',
+  ECONNRESET: 'connection reset by the server',
+  EHOSTUNREACH: 'no route to host',
   ERR_SSL_TLSV13_ALERT_CERTIFICATE_REQUIRED: CLIENT_CERTIFICATE_REQUIRED,
   ERR_SSL_SSLV3_ALERT_HANDSHAKE_FAILURE: CLIENT_CERTIFICATE_REQUIRED,
   SELF_SIGNED_CERT_IN_CHAIN: UNKNOWN_CA,
   DEPTH_ZERO_SELF_SIGNED_CERT: UNKNOWN_CA,
   UNABLE_TO_GET_ISSUER_CERT_LOCALLY: UNKNOWN_CA,
   UNABLE_TO_VERIFY_LEAF_SIGNATURE: UNKNOWN_CA,
-  ERR_SSL_WRONG_VERSION_NUMBER: 'it does not speak TLS on that port',
+  ERR_SSL_WRONG_VERSION_NUMBER: 'the server does not use TLS on this port',
 };
 
 export function describeSocketError(error: NodeJS.ErrnoException): string {

@@ -35,7 +35,7 @@ export class Spool {
     for (let at = 0; at < this.length; ) {
       const chunk = Buffer.allocUnsafe(Math.min(READ_BYTES, this.length - at));
       const { bytesRead } = await this.file!.read(chunk, 0, chunk.length, at);
-      if (bytesRead === 0) throw new Error('a temporary file has become shorter');
+      if (bytesRead === 0) throw new Error('the temporary export file was truncated unexpectedly');
       yield chunk.subarray(0, bytesRead);
       at += bytesRead;
     }

@@ -106,7 +106,7 @@ class TableExport {
     for (const [at, { key }] of infos.entries()) {
       const [expiry, dump] = replyItems(replies[4 * at + 3]);
       if (dump?.kind === 'error')
-        throw new CommandRejected(`key ${JSON.stringify(key.toString())} can't be exported: ${dump.text}`);
+        throw new CommandRejected(`cannot export key ${JSON.stringify(key.toString())}: ${dump.text}`);
       const payload = replyBytes(dump);
       // The key has gone meanwhile.
       if (payload === undefined) continue;

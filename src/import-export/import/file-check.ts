@@ -4,6 +4,7 @@
 import { formatKey, type RdbItem } from '../../rdb/file-reader.js';
 import { supportsLoadChunk } from '../../rdb/filter-chunks.js';
 import type { ValuePart } from '../../rdb/value.js';
+import { plural } from '../../util/plural.js';
 import type { DatabaseToTable } from '../source/command-translator.js';
 import { describeUnsupportedKey } from './rdb-loader.js';
 
@@ -44,7 +45,7 @@ export class FileCheck {
       case 'array':
       case 'module':
         if (!this.deps.skipsModules && item.key !== undefined)
-          this.addProblem(`${describeUnsupportedKey(item)} (--skip-modules leaves it out)`);
+          this.addProblem(`${describeUnsupportedKey(item)} (use --skip-modules to skip it)`);
         return;
       case 'key':
         this.tables.add(table);
@@ -60,7 +61,7 @@ export class FileCheck {
         this.keys += 1;
         if (this.isTooLarge)
           this.addProblem(
-            `key ${formatKey(this.key)} has more than ${this.deps.argBytesMax} bytes in one word`,
+            `key ${formatKey(this.key)} contains an element larger than the target's limit of ${this.deps.argBytesMax} bytes`,
           );
     }
   }
@@ -68,8 +69,11 @@ export class FileCheck {
   /** Throws if anything would stop the copy. */
   throwIfFailed(path: string): void {
     if (this.problems.length === 0) return;
-    const more = this.unlistedProblems === 0 ? '' : `; and ${this.unlistedProblems} more such keys`;
-    throw new Error(`${path} can't be copied, and nothing was written: ${this.problems.join('; ')}${more}`);
+    const more =
+      this.unlistedProblems === 0
+        ? ''
+        : `; and ${plural(this.unlistedProblems, 'more key')} with such problems`;
+    throw new Error(`cannot import ${path} (nothing was written): ${this.problems.join('; ')}${more}`);
   }
 
   private addProblem(problem: string): void {

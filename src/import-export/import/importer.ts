@@ -6,6 +6,7 @@ import { createReadStream } from 'node:fs';
 import { type RdbItem, RdbReader } from '../../rdb/file-reader.js';
 import { MalformedValue } from '../../rdb/input.js';
 import type { Env } from '../../runtime/env.js';
+import { plural } from '../../util/plural.js';
 import { sendWithRetries } from '../client/command-runner.js';
 import { ReconnectingClient } from '../client/reconnecting-client.js';
 import { replyItems as itemsOfReply, replyText } from '../client/reply-accessors.js';
@@ -42,7 +43,7 @@ const RUN_ID_BYTES = 8;
 /** Nothing, or the mark that old versions of redis-cli leave there. */
 const ALLOWED_TRAILER = /^([0-9a-f]{40})?$/;
 const TRAILING_DATA_ERROR =
-  'goes on behind its data: an append-only file has the newest changes there. Let that server write an RDB file (BGSAVE)';
+  'has data after the end of the RDB contents; it may be an append-only file with newer changes. Create an RDB file with BGSAVE and import that instead';
 
 /** What all imports need: a way into the target. */
 export class Importer {
@@ -57,7 +58,8 @@ export class Importer {
     const client = await ReconnectingClient.open({ ...to, database: undefined });
     let lastReason = '';
     const onRetry = (reason: string): void => {
-      if (reason !== lastReason) report(`the target takes nothing just now: ${reason}`);
+      if (reason !== lastReason)
+        report(`the target is temporarily not accepting writes, retrying: ${reason}`);
       lastReason = reason;
     };
     const [commands] = await sendWithRetries(client, env, [['COMMAND']]);
@@ -83,7 +85,7 @@ export class Importer {
       for (const table of tables) await this.deps.tables.prepare(table);
       for await (const item of readRdbItems(path)) {
         await loader.loadItem(item);
-        if (item.kind === 'valueEnd') progress(`${loader.keys} of ${keys} keys loaded`);
+        if (item.kind === 'valueEnd') progress(`imported ${loader.keys} of ${plural(keys, 'key')}`);
       }
       await this.deps.target.drained();
     } catch (error) {
@@ -102,9 +104,11 @@ export class Importer {
   describeLeftovers(): string {
     const { target, mayMerge } = this.deps;
     const tables = [...target.writtenTables].sort();
-    if (tables.length === 0) return 'no keys were copied';
-    const advice = mayMerge ? 'run the import again with --merge' : 'empty it before you begin again';
-    return `a part of the data is in table ${tables.join(', ')}: ${advice}`;
+    if (tables.length === 0) return 'no keys were imported';
+    const advice = mayMerge
+      ? 'run the import again with --merge'
+      : 'delete the partial data before you retry';
+    return `partial data remains in ${tables.length === 1 ? 'table' : 'tables'} ${tables.join(', ')}: ${advice}`;
   }
 
   /** Finishes the copy: writes what is left, and gives keys their real expiries. */
@@ -126,7 +130,7 @@ export class Importer {
     const check = new FileCheck({ tableOf, skipsModules, argBytesMax });
     for await (const item of readRdbItems(path)) {
       check.checkItem(item);
-      if (item.kind === 'valueEnd') progress(`${check.keys} keys checked`);
+      if (item.kind === 'valueEnd') progress(`checked ${plural(check.keys, 'key')}`);
     }
     check.throwIfFailed(path);
     return check;
@@ -154,8 +158,10 @@ async function* readRdbItems(path: string): AsyncGenerator<RdbItem, void> {
     if (hasReachedEnd) return;
   } catch (error) {
     if (error instanceof MalformedValue)
-      throw new Error(`${path} is no sound RDB file, or newer than those that are known: ${error.message}`);
+      throw new Error(
+        `${path} is not a valid RDB file, or uses an unsupported newer format: ${error.message}`,
+      );
     throw error;
   }
-  throw new Error(`${path} is cut off: it ends in the middle`);
+  throw new Error(`${path} is truncated`);
 }

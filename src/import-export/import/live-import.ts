@@ -86,12 +86,13 @@ export class LiveImport {
       if (!this.progress.isStreaming || error instanceof ReshardingDetected)
         throw await this.importer.explainFailure(error as Error);
       await this.importer.finish().catch((finishError: Error) => {
-        const leftovers = 'marks, and expiries in the far future, are left in the table';
+        const leftovers =
+          'the table still contains import marker keys and expiries shifted into the far future';
         throw new Error(
-          `${(error as Error).message}; and the copy could not be finished (${finishError.message}): ${leftovers}`,
+          `${(error as Error).message}; the import could not be finalized either (${finishError.message}): ${leftovers}`,
         );
       });
-      throw new Error(`${(error as Error).message}; the data and the changes up to that point were copied`);
+      throw new Error(`${(error as Error).message}; all data and changes up to that point were imported`);
     }
   }
 
@@ -151,7 +152,7 @@ async function summarize({ replicator, monitor }: MasterImport): Promise<string>
   const remainingBytes = newest === undefined ? 0 : newest - receivedOffset;
   const note =
     remainingBytes > KEEP_ALIVE_BYTES
-      ? `; ${remainingBytes} bytes that clients wrote there later are not`
+      ? `; ${remainingBytes} bytes written to the source after that were not imported`
       : '';
-  return `${formatAddress(address)}: everything is copied, up to its offset ${receivedOffset}${note}`;
+  return `${formatAddress(address)}: imported everything up to replication offset ${receivedOffset}${note}`;
 }

@@ -47,7 +47,7 @@ export class RdbLoader {
       case 'array':
         return this.skipItem(item);
       case 'empty':
-        if (this.table !== undefined) this.reportSkipped(`key ${formatKey(item.key)} has no elements`);
+        if (this.table !== undefined) this.reportSkipped(`key ${formatKey(item.key)} is an empty collection`);
         return;
       case 'key':
         if (this.table === undefined) this.keysInOtherDatabases += 1;
@@ -73,7 +73,7 @@ export class RdbLoader {
     const description = `${String(argv[0]).toUpperCase()}${key}`;
     if (!this.deps.skipsModules)
       throw new Error(
-        `the source has done ${description}, which Talus has not: --skip-modules leaves such commands out`,
+        `the source executed ${description}, which Talus does not support: use --skip-modules to skip such commands`,
       );
     this.reportSkipped(description);
   }
@@ -81,20 +81,18 @@ export class RdbLoader {
   private skipItem(item: UnsupportedItem): void {
     const { skipsModules, report } = this.deps;
     if (item.key === undefined)
-      return report(
-        `data of the module ${(item as { module: string }).module} that belongs to no key was left out`,
-      );
+      return report(`skipped auxiliary data of module ${(item as { module: string }).module}`);
     if (this.table === undefined) return;
     this.keysSkipped += 1;
     if (!skipsModules)
-      throw new Error(`${describeUnsupportedKey(item)}: --skip-modules leaves such keys out`);
+      throw new Error(`${describeUnsupportedKey(item)}: use --skip-modules to skip such keys`);
     this.reportSkipped(describeUnsupportedKey(item));
   }
 
   private reportSkipped(reason: string): void {
     this.skipCount += 1;
-    if (this.skipCount <= REPORTED_SKIPS_MAX) this.deps.report(`left out: ${reason}`);
-    if (this.skipCount === REPORTED_SKIPS_MAX) this.deps.report('further ones are not named');
+    if (this.skipCount <= REPORTED_SKIPS_MAX) this.deps.report(`skipped: ${reason}`);
+    if (this.skipCount === REPORTED_SKIPS_MAX) this.deps.report('further skipped items will not be listed');
   }
 }
 
@@ -102,6 +100,6 @@ type UnsupportedItem = RdbItem & { kind: 'array' | 'module' };
 
 /** Says of which kind a skipped key is. */
 export function describeUnsupportedKey(item: UnsupportedItem): string {
-  const description = item.kind === 'array' ? 'an array' : `of the module ${item.module}`;
-  return `key ${formatKey(item.key!)} is ${description}, which Talus has not`;
+  const description = item.kind === 'array' ? 'an array' : `a value of module ${item.module}`;
+  return `key ${formatKey(item.key!)} is ${description}, which Talus does not support`;
 }

@@ -19,7 +19,7 @@ export async function discoverClusterMasters(seed: ServerAddress): Promise<reado
   try {
     const reply = await client.send('CLUSTER', 'SLOTS');
     const ranges = replyItems(reply).map((range) => parseSlotRange(range, seed));
-    if (ranges.length === 0) throw new Error('that cluster serves no slots');
+    if (ranges.length === 0) throw new Error('the source cluster has no hash slots assigned');
     return groupByMaster(ranges);
   } finally {
     client.close();

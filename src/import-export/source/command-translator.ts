@@ -72,7 +72,7 @@ export class CommandTranslator {
 
   private *translateSwapDb(first: number, second: number): Generator<ImportAction> {
     if (this.tableOf(first) === undefined && this.tableOf(second) === undefined) return;
-    yield { kind: 'restart', reason: `the source has swapped its databases ${first} and ${second}` };
+    yield { kind: 'restart', reason: `the source swapped databases ${first} and ${second}` };
   }
 
   /** COPY SOURCE DESTINATION [DB NUMBER] [REPLACE], these two in any order. The copy's databases may have other names. */
@@ -91,7 +91,10 @@ export class CommandTranslator {
     if (from !== undefined && target !== undefined) yield { ...write(from, argv), into: target };
     else if (from !== undefined && fallback !== undefined) yield write(from, fallback);
     else if (target !== undefined)
-      yield { kind: 'restart', reason: `a key came into database ${to} from one that isn't copied` };
+      yield {
+        kind: 'restart',
+        reason: `a key was moved or copied into database ${to} from a database that is not being imported`,
+      };
   }
 }
 

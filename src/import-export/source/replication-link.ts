@@ -46,7 +46,7 @@ export class ReplicationLink {
     private readonly socket: Socket,
     private readonly name: string,
   ) {
-    socket.setTimeout(IDLE_TIMEOUT_MS, () => this.abort(`no word for ${IDLE_TIMEOUT_MS / 1000} s`));
+    socket.setTimeout(IDLE_TIMEOUT_MS, () => this.abort(`no data received for ${IDLE_TIMEOUT_MS / 1000} s`));
     socket.on('error', (error) => this.abort(describeSocketError(error)));
     this.items = this.read();
   }
@@ -71,7 +71,7 @@ export class ReplicationLink {
         isFullSync: false,
       };
     }
-    throw this.rejectionError('to be copied', reply);
+    throw this.rejectionError('the replication request', reply);
   }
 
   /** The next item that the master sends. Throws LinkBroken at the end. */
@@ -79,10 +79,10 @@ export class ReplicationLink {
     const { value, done } = await this.items.next();
     if (done === true || value === undefined)
       throw new LinkBroken(
-        `the link to ${this.name} broke: ${this.closeReason ?? 'it closed the connection'}`,
+        `lost the replication connection to ${this.name}: ${this.closeReason ?? 'closed by the server'}`,
       );
     if (value.kind === 'line' && value.text.startsWith('-'))
-      throw this.rejectionError('to go on', value.text);
+      throw this.rejectionError('further replication', value.text);
     return value;
   }
 
@@ -105,7 +105,7 @@ export class ReplicationLink {
       if (reply.startsWith('-')) throw this.rejectionError('the password', reply);
     }
     const pong = await this.call('PING');
-    if (/^-(?:NOAUTH|DENIED)/.test(pong)) throw this.rejectionError('to talk', pong);
+    if (/^-(?:NOAUTH|DENIED)/.test(pong)) throw this.rejectionError('the connection', pong);
     // Servers that don't know an option answer an error, and work all the same.
     await this.call('REPLCONF', 'listening-port', NO_PORT);
     await this.call('REPLCONF', 'capa', 'eof', 'capa', 'psync2');
@@ -116,11 +116,13 @@ export class ReplicationLink {
     this.send(argv);
     const { value } = await this.items.next();
     if (value?.kind === 'line') return value.text;
-    throw new LinkBroken(`the link to ${this.name} broke: ${this.closeReason ?? 'it closed the connection'}`);
+    throw new LinkBroken(
+      `lost the replication connection to ${this.name}: ${this.closeReason ?? 'closed by the server'}`,
+    );
   }
 
   private rejectionError(request: string, reply: string): Error {
-    const reason = `${this.name} refuses ${request}: ${reply.replace(/^-/, '')}`;
+    const reason = `${this.name} rejected ${request}: ${reply.replace(/^-/, '')}`;
     return TRANSIENT_ERROR.test(reply) ? new LinkBroken(reason) : new Error(reason);
   }
 

@@ -76,7 +76,7 @@ export class ReplicationParser {
         case 'data': {
           const item = this.reader.next();
           if (item === undefined) {
-            if (this.rdbBytesLeft === 0) throw new MalformedValue('it ends too early');
+            if (this.rdbBytesLeft === 0) throw new MalformedValue('the RDB data is truncated');
             return undefined;
           }
           if (item.kind === 'end') this.endRdb();
@@ -95,7 +95,8 @@ export class ReplicationParser {
   private takeLine(): string | undefined {
     for (;;) {
       const end = this.buffered.indexOf(NEWLINE);
-      if (end < 0 && this.buffered.length > LINE_BYTES_MAX) throw new MalformedValue('a line without an end');
+      if (end < 0 && this.buffered.length > LINE_BYTES_MAX)
+        throw new MalformedValue('a reply line is too long');
       if (end < 0) return undefined;
       const text = this.buffered.toString('utf8', 0, end).trimEnd();
       this.buffered = this.buffered.subarray(end + 1);
@@ -105,7 +106,8 @@ export class ReplicationParser {
 
   private beginRdb(header: string): void {
     const [, eofMarker, length] = /^\$(?:EOF:(.{40})|(\d+))$/.exec(header) ?? [];
-    if (eofMarker === undefined && length === undefined) throw new MalformedValue('no data follows');
+    if (eofMarker === undefined && length === undefined)
+      throw new MalformedValue('expected the start of the RDB data');
     this.eofMarker = eofMarker ?? '';
     this.rdbBytesLeft = length === undefined ? Number.POSITIVE_INFINITY : Number(length);
     this.reader = new RdbReader();
@@ -126,7 +128,7 @@ export class ReplicationParser {
   private endRdb(): void {
     const unparsed = this.reader.unreadBytes();
     if (this.eofMarker === '' && (this.rdbBytesLeft > 0 || unparsed.length > 0))
-      throw new MalformedValue('it ends before its announced length');
+      throw new MalformedValue('the RDB data is shorter than its announced length');
     this.buffered = Buffer.concat([unparsed, this.buffered]);
     this.stage = 'mark';
   }
@@ -135,7 +137,7 @@ export class ReplicationParser {
     const length = this.eofMarker === '' ? 0 : EOF_MARKER_LENGTH;
     if (this.buffered.length < length) return false;
     if (this.buffered.toString('latin1', 0, length) !== this.eofMarker)
-      throw new MalformedValue('its end is not marked');
+      throw new MalformedValue('the EOF marker after the RDB data is missing');
     this.buffered = this.buffered.subarray(length);
     this.beginCommands();
     return true;

@@ -35,7 +35,7 @@ export interface ReplicatorDeps extends RdbLoaderDeps {
  */
 const STREAM_DATABASE_FIELD = Buffer.from('repl-stream-db');
 const FLUSH_FUNCTIONS: Argv = ['FUNCTION', 'FLUSH'];
-const SYNC_INCOMPLETE = 'its data had not come whole';
+const SYNC_INCOMPLETE = 'the previous full sync did not complete';
 const RETRY_MS = 1000;
 /** The copy fails when a master that had answered is away for this long. */
 const UNREACHABLE_MS_MAX = 600_000;
@@ -93,13 +93,15 @@ export class Replicator {
       } catch (error) {
         if (this.isClosed) return;
         if (error instanceof MalformedValue)
-          throw new Error(`what ${formatAddress(this.address)} sends can't be read: ${error.message}`);
+          throw new Error(
+            `cannot parse the replication stream from ${formatAddress(this.address)}: ${error.message}`,
+          );
         if (!(error instanceof LinkBroken) || !this.hasStarted) throw error;
         if (this.link !== undefined) lastContactMs = env.monotonicMs();
         this.link?.close();
         if (!this.isStreaming) this.limitFullSyncs(error.message);
         if (env.monotonicMs() - lastContactMs > UNREACHABLE_MS_MAX) throw error;
-        report(`${error.message}; trying again`);
+        report(`${error.message}; retrying`);
         await pause(env, RETRY_MS);
       }
     }
@@ -160,7 +162,7 @@ export class Replicator {
     this.syncsWithoutProgress += 1;
     lag.reset(offset, env.monotonicMs());
     if (this.hasStarted) {
-      report(`the copy of ${formatAddress(this.address)} begins again: ${this.resyncReason}`);
+      report(`starting a new full sync from ${formatAddress(this.address)}: ${this.resyncReason}`);
       await tables.clear(owns);
       await tables.changeFunctions(FLUSH_FUNCTIONS);
     }
@@ -173,8 +175,8 @@ export class Replicator {
   private limitFullSyncs(reason: string): void {
     if (this.syncsWithoutProgress < SYNCS_WITHOUT_PROGRESS_MAX) return;
     throw new Error(
-      `giving up after ${SYNCS_WITHOUT_PROGRESS_MAX} full syncs without progress: ${reason}. The log of ${formatAddress(this.address)} ` +
-        'has the cause; a common one is a client-output-buffer-limit for replicas that is too low',
+      `giving up after ${SYNCS_WITHOUT_PROGRESS_MAX} full syncs without progress: ${reason}. Check the log of ${formatAddress(this.address)} ` +
+        'for the cause; a common one is a client-output-buffer-limit for replicas that is too low',
     );
   }
 
@@ -187,7 +189,7 @@ export class Replicator {
 
   private finishFullSync(position: ReplicationPosition): void {
     this.position = position;
-    this.resyncReason = 'it does not have what came meanwhile any more';
+    this.resyncReason = 'the missing changes are no longer in its replication backlog';
   }
 
   /** Wall-clock time at which the source had certainly run the command that ends at this offset. */

@@ -79,7 +79,7 @@ export class BatchWriter {
       });
       if (reason === undefined) return;
       if (env.monotonicMs() - startMs > UNAVAILABLE_MS_MAX)
-        throw new Error(`the target takes nothing: ${reason}`);
+        throw new Error(`the target is not accepting writes: ${reason}`);
       this.deps.onRetry(reason);
       await pause(env, RETRY_DELAY_MS);
     }
@@ -114,7 +114,7 @@ export class BatchWriter {
         const reason = this.checkReply(argv, execReply.items[at]!);
         // The batch can't be sent again: the mark says that it was done.
         if (reason !== undefined)
-          throw new CommandRejected(`the target has not done ${describeCommand(argv)}: ${reason}`);
+          throw new CommandRejected(`the target failed to execute ${describeCommand(argv)}: ${reason}`);
       }
       return undefined;
     }
@@ -122,7 +122,7 @@ export class BatchWriter {
       const reason = this.checkReply(argv, replies[at + 1]!);
       if (reason !== undefined) return reason;
     }
-    return this.checkReply(['EXEC'], execReply) ?? 'a slot has got another leader';
+    return this.checkReply(['EXEC'], execReply) ?? "a slot's leader changed";
   }
 
   /** The reason of a temporary error; undefined when there is no error. Throws for any other error. */
@@ -131,7 +131,7 @@ export class BatchWriter {
     if (this.deps.skipsModules && reply.text === NO_SUCH_KEY) return undefined;
     if (commandName(argv) === 'xidmprecord' && NOT_RECORDED.test(reply.text)) return undefined;
     if (isTransientError(reply.text)) return reply.text;
-    throw new CommandRejected(`the target refuses ${describeCommand(argv)}: ${reply.text}`);
+    throw new CommandRejected(`the target rejected ${describeCommand(argv)}: ${reply.text}`);
   }
 
   private async ensureConnected(database: string): Promise<RespClient> {

@@ -3,6 +3,7 @@
  * which a Redis has once, go into each of them.
  */
 import type { Env } from '../../runtime/env.js';
+import { plural } from '../../util/plural.js';
 import type { Argv } from '../client/command-encoding.js';
 import { type CommandRunner, sendWithRetries } from '../client/command-runner.js';
 import { replyNumber } from '../client/reply-accessors.js';
@@ -10,7 +11,7 @@ import { scanKeys } from '../client/scan-keys.js';
 import type { ImportTarget } from './import-target.js';
 
 const FUNCTIONS_KEPT_WARNING =
-  'functions that the source has removed stay: with --merge nobody knows whose they are';
+  'functions deleted on the source are kept: with --merge, imported functions cannot be distinguished from existing ones';
 
 export class TargetTables {
   private readonly prepared = new Map<string, Promise<void>>();
@@ -63,7 +64,9 @@ export class TargetTables {
    */
   async clear(owns: (key: Buffer) => boolean, table?: string): Promise<void> {
     if (this.mayMerge) {
-      this.report('what the source has removed meanwhile stays: with --merge nobody knows whose it is');
+      this.report(
+        'keys deleted on the source in the meantime are kept: with --merge, imported keys cannot be distinguished from existing ones',
+      );
       return;
     }
     await this.target.drained();
@@ -77,12 +80,14 @@ export class TargetTables {
   private async checkAndLoadFunctions(database: string): Promise<void> {
     const [, size] = await sendWithRetries(this.runner, this.env, [['SELECT', database], ['DBSIZE']]).catch(
       (error) => {
-        throw new Error(`table ${database} can't be used: ${error.message}`);
+        throw new Error(`cannot use table ${database}: ${error.message}`);
       },
     );
     const keys = replyNumber(size) ?? 0;
     if (keys > 0 && !this.mayMerge)
-      throw new Error(`table ${database} has ${keys} keys already: empty it, or add to them with --merge`);
+      throw new Error(
+        `table ${database} already contains ${plural(keys, 'key')}: empty it, or use --merge to import into it anyway`,
+      );
     for (const argv of this.functionCommands) await this.target.add({ database, argv });
   }
 }

@@ -31,59 +31,97 @@ export function nodeMetrics(node: Node, stats: ProcessStats): Registry {
   const slots = (): Node['replicas']['all'] => node.replicas.all;
   const sum = (valueOf: (slot: ReturnType<Node['replicas']['get']> & object) => number): number =>
     [...slots()].reduce((total, slot) => total + valueOf(slot), 0);
-  metric('replicas', 'Replicas on this node', () => sum(() => 1));
-  metric('replicas_damaged', 'Replicas that are damaged and stay shut', () => node.replicas.corrupt.size);
-  metric('slots_led', 'Slots that this node leads', () => sum((slot) => (slot.isLeader ? 1 : 0)));
-  metric('slots_asleep', 'Replicas of idle slots, for which no timer runs', () =>
+  metric('replicas', 'Number of replicas on this node', () => sum(() => 1));
+  metric(
+    'replicas_damaged',
+    'Number of replicas that are quarantined because of corruption',
+    () => node.replicas.corrupt.size,
+  );
+  metric('slots_led', 'Number of slots that this node leads', () => sum((slot) => (slot.isLeader ? 1 : 0)));
+  metric('slots_asleep', 'Number of quiesced replicas, which are idle and run no timers', () =>
     sum((slot) => (slot.status.quiesced ? 1 : 0)),
   );
-  metric('keys', 'Keys of the replicas on this node', () => sum((slot) => slot.state.keys));
-  metric('pool_bytes', 'Data and names in memory', () => sum((slot) => slot.state.poolBytes));
-  metric('reclaiming', 'Replicas that may have pages of keys that are gone left to remove', () =>
-    sum((slot) => (slot.state.pages.mayHaveGarbage ? 1 : 0)),
+  metric('keys', 'Number of keys in the replicas on this node', () => sum((slot) => slot.state.keys));
+  metric('pool_bytes', 'Bytes of data and scan index in the buffer pool', () =>
+    sum((slot) => slot.state.poolBytes),
+  );
+  metric(
+    'reclaiming',
+    'Number of replicas that may have pages of deleted keys awaiting garbage collection',
+    () => sum((slot) => (slot.state.pages.mayHaveGarbage ? 1 : 0)),
   );
   electionMetric(metric, node);
   healthMetrics(metric, node);
   clockMetrics(metric, node);
   poolMetrics(metric, node);
-  metric('requests_outstanding', 'Requests taken and not answered', () =>
+  metric('requests_outstanding', 'Number of accepted requests that have no reply yet', () =>
     sum((slot) => slot.requests.outstanding),
   );
-  metric('dirty_bytes', 'Records not yet in the engine', () => node.checkpointer.dirtyBytes);
-  metric('binlog_bytes', 'Size of the binlog', () => node.binlog.sizeBytes);
+  metric(
+    'dirty_bytes',
+    'Bytes of changes not yet checkpointed to the storage engine',
+    () => node.checkpointer.dirtyBytes,
+  );
+  metric('binlog_bytes', 'Size of the binlog in bytes', () => node.binlog.sizeBytes);
   const binlog = (): Node['binlog']['stats'] => node.binlog.stats;
-  metric('binlog_batches_total', 'Batches, each one write and one sync', () => binlog().batches);
-  metric('binlog_records_total', 'Records of all kinds in them', () => binlog().records);
-  metric('binlog_entries_total', 'Raft entries in them', () => binlog().entries);
-  metric('binlog_written_bytes_total', 'Bytes of them', () => binlog().bytes);
-  metric('peer_messages_sent_total', 'gRPC messages sent to peers', () => stats.sent().messages);
-  metric('peer_frames_sent_total', 'Frames in them', () => stats.sent().frames);
-  metric('peer_sent_bytes_total', 'Bytes of them', () => stats.sent().bytes);
-  metric('disk_low', '1 while the disk has little room', () => (node.replicas.diskLow ? 1 : 0));
-  metric('clients', 'Client connections', () => stats.connections());
-  metric('requests_total', 'Requests since the start', () => stats.counters().requests);
+  metric(
+    'binlog_batches_total',
+    'Number of batches written to the binlog, each with one write and one sync',
+    () => binlog().batches,
+  );
+  metric(
+    'binlog_records_total',
+    'Number of records of all kinds written to the binlog',
+    () => binlog().records,
+  );
+  metric('binlog_entries_total', 'Number of Raft entries written to the binlog', () => binlog().entries);
+  metric('binlog_written_bytes_total', 'Bytes written to the binlog', () => binlog().bytes);
+  metric('peer_messages_sent_total', 'Number of gRPC messages sent to peers', () => stats.sent().messages);
+  metric('peer_frames_sent_total', 'Number of frames sent to peers', () => stats.sent().frames);
+  metric('peer_sent_bytes_total', 'Bytes sent to peers', () => stats.sent().bytes);
+  metric('disk_low', '1 if free disk space is low, otherwise 0', () => (node.replicas.diskLow ? 1 : 0));
+  metric('clients', 'Number of client connections', () => stats.connections());
+  metric('requests_total', 'Number of client requests received', () => stats.counters().requests);
   snapshotMetrics(metric, node);
   lostWriteMetrics(metric, node);
   verifyMetrics(metric, node);
   commandMetrics(registry, () => node.view.commandStats);
-  metric('topology_epoch', 'Epoch of the topology in use', () => node.topology().epoch);
-  metric('placement_up', '1 while the placement manager is reachable', () => (node.placementUp ? 1 : 0));
+  metric('topology_epoch', 'Epoch of the topology that this node uses', () => node.topology().epoch);
+  metric('placement_up', '1 if the placement manager is reachable, otherwise 0', () =>
+    node.placementUp ? 1 : 0,
+  );
   return registry;
 }
 
 function snapshotMetrics(metric: AddMetric, node: Node): void {
   const snapshots = (): Node['snapshots']['stats'] => node.snapshots.stats;
-  metric('snapshots_active', 'Snapshots under way or waiting, both ways', () => node.snapshots.active);
-  metric('snapshots_sent_total', 'Snapshots that a peer installed', () => snapshots().sent);
-  metric('snapshots_received_total', 'Snapshots installed here', () => snapshots().received);
-  metric('snapshots_failed_total', 'Snapshots that failed, both ways', () => snapshots().failed);
-  metric('snapshot_sent_bytes_total', 'Bytes of snapshots sent', () => snapshots().sentBytes);
-  metric('snapshot_received_bytes_total', 'Bytes of snapshots received', () => snapshots().receivedBytes);
+  metric(
+    'snapshots_active',
+    'Number of incoming and outgoing snapshots that are in progress or queued',
+    () => node.snapshots.active,
+  );
+  metric(
+    'snapshots_sent_total',
+    'Number of snapshots that were sent to a peer and installed',
+    () => snapshots().sent,
+  );
+  metric(
+    'snapshots_received_total',
+    'Number of snapshots installed on this node',
+    () => snapshots().received,
+  );
+  metric(
+    'snapshots_failed_total',
+    'Number of incoming and outgoing snapshots that failed',
+    () => snapshots().failed,
+  );
+  metric('snapshot_sent_bytes_total', 'Bytes of snapshot data sent', () => snapshots().sentBytes);
+  metric('snapshot_received_bytes_total', 'Bytes of snapshot data received', () => snapshots().receivedBytes);
 }
 
 /** Counts only elections that replace a lost leader: a new group's first election and a planned handover need no attention. */
 function electionMetric(metric: AddMetric, node: Node): void {
-  const help = 'Leaders elected here in place of one that was lost';
+  const help = 'Number of elections that this node won to replace a failed leader';
   metric('elections_total', help, () => node.replicas.stats.elections);
 }
 
@@ -92,34 +130,43 @@ function healthMetrics(metric: AddMetric, node: Node): void {
     node.health.lags.reduce((max, lag) => Math.max(max, lag[field]), 0);
   metric(
     'peers_unreachable',
-    'Other nodes that this node has been unable to reach for 3 seconds or more',
+    'Number of nodes that this node has been unable to reach for 3 seconds or more',
     () => node.health.unreachableNodeIds.length,
   );
   metric(
     'manager_ports_unreachable',
-    'Reachable nodes whose manager port does not accept connections from this node',
+    'Number of reachable nodes whose manager port does not accept connections from this node',
     () => node.health.blockedManagerNodeIds.length,
   );
   metric(
     'replication_lag_seconds',
-    'Age of the oldest log entry that a voter lacks, in the slots that this node leads',
+    'Age of the oldest log entry that a voter is missing, across the slots that this node leads',
     () => largest('lagMs') / 1000,
   );
-  metric('replication_lag_entries', 'Most log entries that such a voter lacks', () => largest('lagEntries'));
-  metric('ready', '1 while /readyz reports that the node is ready', () =>
+  metric(
+    'replication_lag_entries',
+    'Largest number of log entries that a voter is missing, across the slots that this node leads',
+    () => largest('lagEntries'),
+  );
+  metric('ready', '1 if /readyz reports that the node is ready, otherwise 0', () =>
     node.readiness.reasons().length === 0 ? 1 : 0,
   );
 }
 
 function clockMetrics(metric: AddMetric, node: Node): void {
   const offsetOf = (timeMs: number): number => Math.round(node.clusterClock.offsetOf(timeMs)) / 1000;
-  metric('clock_offset_seconds', "How far this machine's clock is ahead of most machines' clocks", () =>
-    offsetOf(node.wallMs()),
+  metric(
+    'clock_offset_seconds',
+    "Offset of this node's clock from the majority of the cluster; positive if it is ahead",
+    () => offsetOf(node.wallMs()),
   );
-  metric('slot_time_offset_seconds', 'The same for the time of the slot led here that is furthest off', () =>
-    [...node.replicas.all]
-      .map((slot) => (slot.isLeader ? offsetOf(slot.clock.nowMs()) : 0))
-      .reduce((max, offset) => (Math.abs(offset) > Math.abs(max) ? offset : max), 0),
+  metric(
+    'slot_time_offset_seconds',
+    "Largest offset of a slot's time from the majority of the cluster, across the slots that this node leads",
+    () =>
+      [...node.replicas.all]
+        .map((slot) => (slot.isLeader ? offsetOf(slot.clock.nowMs()) : 0))
+        .reduce((max, offset) => (Math.abs(offset) > Math.abs(max) ? offset : max), 0),
   );
 }
 
@@ -127,15 +174,39 @@ function poolMetrics(metric: AddMetric, node: Node): void {
   const stats = (): PoolStats => node.replicas.stats;
   metric(
     'pool_faults_total',
-    'Runs that lacked something in memory, each time they did',
+    'Number of page faults that required a load from the storage engine',
     () => stats().faults,
   );
-  metric('pool_reruns_most', 'Most times that one run was begun again', () => stats().maxRetries);
-  metric('pool_records_loaded_total', 'Records read from the engine', () => stats().recordsLoaded);
-  metric('pool_pages_loaded_total', 'Pages read from the engine', () => stats().pagesLoaded);
-  metric('pool_records_evicted_total', 'Records dropped from memory', () => stats().recordsEvicted);
-  metric('pool_pages_evicted_total', 'Pages dropped from memory', () => stats().pagesEvicted);
-  metric('reads_refused_total', 'Reads whose reply would be too large', () => stats().readsRejected);
+  metric(
+    'pool_reruns_most',
+    'Largest number of times that one command was rerun after page faults',
+    () => stats().maxRetries,
+  );
+  metric(
+    'pool_records_loaded_total',
+    'Number of records loaded from the storage engine',
+    () => stats().recordsLoaded,
+  );
+  metric(
+    'pool_pages_loaded_total',
+    'Number of pages loaded from the storage engine',
+    () => stats().pagesLoaded,
+  );
+  metric(
+    'pool_records_evicted_total',
+    'Number of records evicted from the buffer pool',
+    () => stats().recordsEvicted,
+  );
+  metric(
+    'pool_pages_evicted_total',
+    'Number of pages evicted from the buffer pool',
+    () => stats().pagesEvicted,
+  );
+  metric(
+    'reads_refused_total',
+    'Number of reads rejected because the reply would be too large',
+    () => stats().readsRejected,
+  );
 }
 
 function verifyMetrics(metric: AddMetric, node: Node): void {
@@ -146,17 +217,17 @@ function verifyMetrics(metric: AddMetric, node: Node): void {
   );
   metric(
     'verify_passes_total',
-    'Slots that this node finished checking as their leader',
+    'Number of consistency check passes over a slot that this node completed as leader',
     () => node.checker.stats.passes,
   );
   metric(
     'verify_mismatches_total',
-    'Mismatches that this node found as a leader',
+    'Number of mismatches between replicas that this node found as leader',
     () => node.checker.stats.mismatches,
   );
   metric(
     'verify_unresolved',
-    'Replicas on this node whose slot has diverged without a majority that agrees',
+    'Number of replicas on this node whose slot has diverged with no majority in agreement',
     () => node.checker.mismatches.filter(({ hasMajority }) => !hasMajority).length,
   );
 }
@@ -165,18 +236,22 @@ function lostWriteMetrics(metric: AddMetric, node: Node): void {
   const { lostWriteStats } = node.replicas;
   metric(
     'async_rollbacks_total',
-    'Replicas of async tables that went back to a checkpoint',
+    'Number of times that a replica of an async table was rolled back to a checkpoint',
     () => lostWriteStats.rollbacks,
   );
   metric(
     'async_writes_cut_total',
-    'Writes of async tables lost with this leader',
+    'Number of writes to async tables that were lost in slots that this node led',
     () => lostWriteStats.writes,
   );
-  metric('async_keys_cut_total', 'Keys that those writes named', () => lostWriteStats.keys);
+  metric(
+    'async_keys_cut_total',
+    'Number of keys affected by lost writes to async tables',
+    () => lostWriteStats.keys,
+  );
   metric(
     'async_writes_in_doubt_total',
-    'Writes of async tables of unknown fate',
+    'Number of writes to async tables whose outcome is unknown',
     () => lostWriteStats.doubtfulWrites,
   );
 }

@@ -255,7 +255,7 @@ export class ClientContext implements ClientContextView {
       () => this.resolveTable(nameOrNumber),
       (cause: Error) =>
         error(
-          `ERR database ${selectedDatabase} is selected for the first time, and is not there yet: ${cause.message}`,
+          `ERR database ${selectedDatabase} is created on first use and is not available yet: ${cause.message}`,
         ),
     );
   }

@@ -28,7 +28,7 @@ export class ClientRegistry implements ClientsView {
 
   add(client: ClientInfo): void {
     // The id is part of the session's name, by which slots order its requests.
-    invariant(!this.connected.has(client.connection.id), 'two connections have one id', {
+    invariant(!this.connected.has(client.connection.id), 'duplicate connection id', {
       id: client.connection.id,
     });
     this.connected.set(client.connection.id, client);

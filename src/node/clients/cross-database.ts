@@ -10,7 +10,7 @@ import { SAME_OBJECTS } from '../../commands/core/errors.js';
 import { error, type Reply } from '../../resp/reply.js';
 import type { Port } from './session-deps.js';
 
-const NOT_IN_CLUSTER = error('ERR another database is not within reach in cluster mode');
+const NOT_IN_CLUSTER = error('ERR accessing another database is not allowed in cluster mode');
 
 /** Index of the argument that holds the database number; undefined if the command names no database. */
 export function databaseArgIndex({ spec, argv }: Request, isInTransaction: boolean): number | undefined {

@@ -63,7 +63,7 @@ export class DatabaseCreator {
         if (isKnown()) end(resolve);
       };
       const timeoutError = new Error(
-        'the placement manager has made it, and this node has not heard of it yet',
+        'the placement manager created it, but this node has not received the new topology yet',
       );
       const timer = this.env.after(TOPOLOGY_TIMEOUT_MS, () => end(() => reject(timeoutError)));
       this.topologyWaiters.add(check);

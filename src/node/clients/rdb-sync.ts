@@ -58,7 +58,7 @@ export class RdbSync implements SyncView {
       }
     } catch (thrown) {
       // An error in the middle of an RDB would be taken for a part of it.
-      env.log.warn('a copy for SYNC was given up', { client: connection.id, why: (thrown as Error).message });
+      env.log.warn('aborted RDB stream for SYNC', { client: connection.id, why: (thrown as Error).message });
       connection.kill();
     } finally {
       await spool.close();
@@ -83,7 +83,7 @@ export class RdbSync implements SyncView {
     const reply = new Promise<Reply>((resolve, reject) => {
       flow = this.client.execute(argv.map(argToBuffer), (completion) => {
         if (completion.kind === 'close' || completion.kind === 'silence')
-          reject(new Error('a read was not answered'));
+          reject(new Error('a read returned no reply'));
         else resolve(this.toResp2(completion));
       });
     });

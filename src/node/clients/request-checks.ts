@@ -83,7 +83,7 @@ const always = (): boolean => true;
 export const REQUEST_CHECKS: readonly RequestCheck[] = [
   {
     name: 'password',
-    while: 'the connection has not shown the password of its table',
+    while: 'the connection has not authenticated for its table',
     effect: '`NOAUTH`',
     kind: 'refuses',
     isActive: ({ authenticated }) => !authenticated,
@@ -92,8 +92,8 @@ export const REQUEST_CHECKS: readonly RequestCheck[] = [
   },
   {
     name: 'tracking',
-    while: 'the client keeps copies of what it reads (`CLIENT TRACKING`)',
-    effect: 'none: the keys are noted',
+    while: 'client-side caching is on (`CLIENT TRACKING`)',
+    effect: 'records the keys and continues',
     kind: 'refuses',
     isActive: ({ pubsub }) => pubsub.tracking.state !== undefined,
     appliesTo: ({ keepsCachingFlag }) => !keepsCachingFlag,
@@ -101,7 +101,7 @@ export const REQUEST_CHECKS: readonly RequestCheck[] = [
   },
   {
     name: 'listening',
-    while: 'the client listens to channels',
+    while: 'the client has Pub/Sub subscriptions',
     effect: "`ERR Can't execute`, in RESP2",
     kind: 'refuses',
     isActive: ({ pubsub }) => pubsub.isSubscribed,
@@ -110,7 +110,7 @@ export const REQUEST_CHECKS: readonly RequestCheck[] = [
   },
   {
     name: 'rights',
-    while: 'users have limited rights (`ACL SETUSER`)',
+    while: 'ACL users exist (`ACL SETUSER`)',
     effect: '`NOPERM`',
     kind: 'refuses',
     isActive: ({ deps }) => deps.topology().users !== undefined,
@@ -119,7 +119,7 @@ export const REQUEST_CHECKS: readonly RequestCheck[] = [
   },
   {
     name: 'loading',
-    while: 'the node opens its data',
+    while: 'the node is loading its data',
     effect: '`LOADING`',
     kind: 'refuses',
     isActive: ({ deps }) => deps.isLoading === true,
@@ -130,7 +130,7 @@ export const REQUEST_CHECKS: readonly RequestCheck[] = [
   {
     name: 'pause',
     while: 'clients are paused (`CLIENT PAUSE`)',
-    effect: 'it waits for the end of the pause',
+    effect: 'waits for the pause to end',
     kind: 'refuses',
     isActive: ({ deps }) => deps.view.clients.pause.isOn,
     appliesTo: always,
@@ -138,7 +138,7 @@ export const REQUEST_CHECKS: readonly RequestCheck[] = [
   },
   {
     name: 'options',
-    while: 'always, for commands that have some',
+    while: 'always, for commands that validate their options',
     effect: "the command's own error",
     kind: 'fails',
     isActive: always,
@@ -157,7 +157,7 @@ export const REQUEST_CHECKS: readonly RequestCheck[] = [
   {
     name: 'database',
     while: 'always, for commands that name another database',
-    effect: 'it runs over both; `ERR` or `NOPERM` of the other one',
+    effect: 'runs across both databases; `ERR` or `NOPERM` if the other one is not accessible',
     kind: 'refuses',
     isActive: always,
     appliesTo: ({ otherDatabase, transactionRole }) =>
@@ -176,7 +176,7 @@ export const REQUEST_CHECKS: readonly RequestCheck[] = [
   {
     name: 'watch',
     while: 'always, for `WATCH`',
-    effect: 'each slot is asked for its keys',
+    effect: 'registers the keys with their slots',
     kind: 'does',
     isActive: always,
     appliesTo: ({ transactionRole }) => transactionRole === 'guards',
@@ -184,8 +184,8 @@ export const REQUEST_CHECKS: readonly RequestCheck[] = [
   },
   {
     name: 'here',
-    while: 'always, for what a node answers itself',
-    effect: 'its answer',
+    while: 'always, for local commands',
+    effect: 'runs the command on this node',
     kind: 'does',
     isActive: always,
     appliesTo: isLocal,
@@ -193,8 +193,8 @@ export const REQUEST_CHECKS: readonly RequestCheck[] = [
   },
   {
     name: 'element',
-    while: 'always, for commands that wait for an element (`BLPOP`)',
-    effect: 'it waits (see below)',
+    while: 'always, for blocking commands (`BLPOP`)',
+    effect: 'blocks the client (see below)',
     kind: 'does',
     isActive: always,
     appliesTo: ({ blocking }) => blocking !== undefined,
@@ -203,7 +203,7 @@ export const REQUEST_CHECKS: readonly RequestCheck[] = [
   {
     name: 'room',
     while: 'always, for reads whose replies may be large',
-    effect: 'it waits while clients leave much unread, or shares the reply of an identical read',
+    effect: 'waits while too many replies are unread, or shares the reply of an identical read',
     kind: 'does',
     isActive: always,
     appliesTo: (spec) => isRead(spec) && !spec.flags.includes('fast'),
@@ -213,7 +213,7 @@ export const REQUEST_CHECKS: readonly RequestCheck[] = [
 
 /** A bit mask: bit i stands for `GATES[i]`. */
 export type CheckSet = number;
-invariant(REQUEST_CHECKS.length <= 31, 'more gates than a GateSet has bits', {
+invariant(REQUEST_CHECKS.length <= 31, 'too many request checks for the bit mask', {
   gates: REQUEST_CHECKS.length,
 });
 

@@ -173,7 +173,7 @@ export class ScriptManager {
       this.textBytes -= length;
     }
     const { textBytes } = this;
-    invariant(textBytes >= 0 && textBytes <= TEXT_BYTES_MAX, 'the bytes of scripts are miscounted', {
+    invariant(textBytes >= 0 && textBytes <= TEXT_BYTES_MAX, 'script cache byte count is out of range', {
       textBytes,
     });
   }

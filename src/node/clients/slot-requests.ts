@@ -30,7 +30,7 @@ import { MULTIPLE_SLOTS } from './transaction.js';
 type OnReply = (reply: Reply) => void;
 
 const RETRY_CROSS_SLOT_SCRIPT = error(
-  'TRYAGAIN the script needs keys of several slots: it was not run, send it again',
+  'TRYAGAIN the script accesses keys in multiple slots and was not run; send it again',
 );
 
 /** The session, as far as its requests need it. */

@@ -30,7 +30,7 @@ import { mayWrite } from './pause.js';
 
 const QUEUED = simple('QUEUED');
 const ABORTED = error('EXECABORT Transaction discarded because of previous errors.');
-const TOO_LARGE = error('ERR the transaction is larger than what one log entry holds');
+const TOO_LARGE = error('ERR transaction exceeds the maximum size of a log entry');
 /** Roughly the limit of one log entry. The exact limit is checked when the entry is proposed. */
 const QUEUED_BYTES_MAX = 67_108_864;
 /** Limits on the commands and words of a transaction that are handed to the slow log, which cuts them further. */

@@ -19,7 +19,10 @@ export function logConfigWarnings(config: NodeConfig, env: Env): void {
 /** Warns of an advertised wildcard address: nodes on this machine can connect to it, but those elsewhere would reach their own machine. */
 function warnIfWildcardAdvertised({ advertiseHost, host }: NodeConfig, env: Env): void {
   if (advertiseHost !== undefined || !isWildcard(host)) return;
-  env.log.warn('no other machine can reach this node: advertise-host is missing', { host });
+  env.log.warn(
+    'other hosts cannot reach this node because it listens on a wildcard address; set advertise-host',
+    { host },
+  );
 }
 
 function warnIfMemoryLow({ poolBytes }: NodeConfig, memoryBytes: number, env: Env): void {
@@ -37,9 +40,12 @@ function warnIfMemoryLow({ poolBytes }: NodeConfig, memoryBytes: number, env: En
 function warnIfHeapTooSmall(config: NodeConfig, limitBytes: number, memoryBytes: number, env: Env): void {
   const shortfallBytes = heapShortfallBytes(config, limitBytes, memoryBytes);
   if (shortfallBytes === 0) return;
-  env.log.warn('the heap is too small for the pool: V8 ends the process when it is full', {
-    poolBytes: config.poolBytes,
-    heapBytesMax: limitBytes,
-    remedy: `a smaller pool-bytes, or NODE_OPTIONS=--max-old-space-size=${Math.ceil((limitBytes + shortfallBytes) / MIB)}`,
-  });
+  env.log.warn(
+    'the heap limit is too small for the buffer pool; the process will crash if the heap fills up',
+    {
+      poolBytes: config.poolBytes,
+      heapBytesMax: limitBytes,
+      remedy: `lower pool-bytes, or set NODE_OPTIONS=--max-old-space-size=${Math.ceil((limitBytes + shortfallBytes) / MIB)}`,
+    },
+  );
 }

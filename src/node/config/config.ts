@@ -20,158 +20,230 @@ const bytes = (min: number, defaultValue: number) =>
 const ms = (min: number, defaultValue: number) => z.int().min(min).max(3_600_000).default(defaultValue);
 
 export const nodeConfigSchema = z.object({
-  name: z.string().min(1).max(64).default('node-1').describe('what operators call this node'),
+  name: z
+    .string()
+    .min(1)
+    .max(64)
+    .default('node-1')
+    .describe('Name of this node, as shown in status output and logs and used in admin commands.'),
   dataDir: z
     .string()
     .min(1)
     .default('./data/node-1')
-    .describe('folder for the binlog, the engine, the log and the pid file'),
+    .describe(
+      "Directory for this node's data: the binlog (Raft log), the storage engine, the log files and the pid file.",
+    ),
   host: z
     .string()
-    .regex(HOST_PATTERN, 'a name or an address, without a port')
+    .regex(HOST_PATTERN, 'a hostname or IP address without a port')
     .default('127.0.0.1')
-    .describe('address to listen on'),
+    .describe('Hostname or IP address to listen on.'),
   advertiseHost: z
     .string()
-    .regex(HOST_PATTERN, 'a name or an address, without a port')
+    .regex(HOST_PATTERN, 'a hostname or IP address without a port')
     .optional()
-    .describe('host where clients and peers reach this node (default host)'),
-  port: port.default(9221).describe('RESP port: any node takes any key'),
-  clusterPort: port.optional().describe('RESP port for Redis Cluster clients: MOVED (default port + 100)'),
-  peerPort: port.optional().describe('gRPC port between nodes (default port + 200)'),
+    .describe(
+      'Hostname or IP address that clients and other nodes use to reach this node. Defaults to the value of host.',
+    ),
+  port: port
+    .default(9221)
+    .describe(
+      'Port for standalone Redis clients. The node accepts commands for any key on this port and forwards them as needed.',
+    ),
+  clusterPort: port
+    .optional()
+    .describe(
+      'Port for Redis Cluster clients, which are redirected to the right node with MOVED. Defaults to port + 100.',
+    ),
+  peerPort: port.optional().describe('Port for gRPC traffic between nodes. Defaults to port + 200.'),
   advertisePeerPort: port
     .optional()
-    .describe('port where peers reach this node, if something stands before it (default peer-port)'),
-  httpPort: port.optional().describe('port for /metrics, /healthz and /readyz (default port + 400)'),
-  zone: z.string().max(64).default('').describe('failure domain: replicas are spread over zones'),
+    .describe(
+      'Port that other nodes use to reach this node, if a proxy or port mapping is in front of it. Defaults to peer-port.',
+    ),
+  httpPort: port.optional().describe('HTTP port for /metrics, /healthz and /readyz. Defaults to port + 400.'),
+  zone: z
+    .string()
+    .max(64)
+    .default('')
+    .describe(
+      'Failure domain of this node, such as an availability zone or a rack. The replicas of a slot are spread across zones.',
+    ),
   machine: z
     .string()
     .max(64)
     .default('')
-    .describe('the machine it runs on, if others do too: two replicas of a slot never share one'),
+    .describe(
+      'Name of the physical host. Set it if several nodes share a host: two replicas of a slot are never placed on the same host.',
+    ),
   pm: z
     .array(z.string().regex(ADDRESS_PATTERN, 'host:port'))
     .min(1)
     .default(['127.0.0.1:9300'])
-    .describe('host:port of each placement manager; where nodes carry it, of some of them'),
+    .describe(
+      'Addresses (host:port) of the placement manager (PM). List every PM process or, with the built-in PM, the manager port of some of the nodes.',
+    ),
   manager: z
     .boolean()
     .default(false)
     .describe(
-      'carry the placement manager: its metadata is a slot of the nodes, and the node that leads it manages. All nodes of a cluster do, or none',
+      'Run the built-in placement manager (PM). Its metadata is stored in a replicated slot, and the node that leads that slot is the active PM. Must be the same on all nodes of a cluster.',
     ),
   bootstrap: z
     .boolean()
     .default(false)
     .describe(
-      'the nodes that pm names found a cluster together, unless one of them belongs to one. They carry the manager, and pm names each by its advertise-host and manager-port, in the same order on all',
+      'Initialize a new cluster automatically from the nodes listed in pm, unless one of them already belongs to a cluster. These nodes run the built-in PM. On all of them, pm must list each node as advertise-host:manager-port, in the same order.',
     ),
   managerPort: port
     .default(9300)
-    .describe('gRPC port for admin and placement calls of a node that carries the manager'),
+    .describe('gRPC port of the built-in PM, for admin commands and for connections from nodes.'),
   managerHttpPort: port
     .optional()
     .describe(
-      "port for the board and the manager's /metrics, /healthz and /readyz (default manager-port + 1)",
+      'HTTP port of the built-in PM, for the dashboard and for its /metrics, /healthz and /readyz. Defaults to manager-port + 1.',
     ),
   ...managerSettings({ replaceAfterSeconds: 600 }),
   clusterToken: z
     .string()
     .min(1)
     .optional()
-    .describe('the secret shared by all processes of the cluster')
+    .describe('the shared secret with which all processes of the cluster authenticate to each other.')
     .meta({ secret: true }),
   clusterTokenFile: z.string().optional(),
   tlsCertFile: z
     .string()
     .optional()
-    .describe('PEM certificate of this process for gRPC; mutual TLS with the two below'),
-  tlsKeyFile: z.string().optional().describe('PEM key of this process'),
-  tlsCaFile: z.string().optional().describe("PEM certificate of the cluster's own authority"),
+    .describe(
+      'PEM certificate that this process presents on gRPC connections. Set it together with tls-key-file and tls-ca-file to enable mutual TLS.',
+    ),
+  tlsKeyFile: z.string().optional().describe('PEM private key for tls-cert-file.'),
+  tlsCaFile: z
+    .string()
+    .optional()
+    .describe("PEM certificate of the cluster's certificate authority (CA), used to verify other processes."),
   tlsCaKeyFile: z
     .string()
     .optional()
     .describe(
-      'PEM key of that authority: with it this process renews its certificate, and lets new machines join',
+      "PEM private key of the cluster's CA. With it, this process renews its own certificate and lets new nodes join.",
     ),
-  respTlsCertFile: z.string().optional().describe('PEM certificate for clients: both RESP ports speak TLS'),
-  respTlsKeyFile: z.string().optional().describe('PEM key for clients'),
+  respTlsCertFile: z
+    .string()
+    .optional()
+    .describe(
+      'PEM certificate presented to Redis clients. Setting it enables TLS on both port and cluster-port.',
+    ),
+  respTlsKeyFile: z.string().optional().describe('PEM private key for resp-tls-cert-file.'),
   protectedMode: z
     .boolean()
     .default(true)
     .describe(
-      'refuse clients from beyond loopback while table default has no password. CONFIG SET changes it',
+      'Reject clients that connect from a non-loopback address as long as the default table has no password. Can be changed with CONFIG SET.',
     ),
   databases: z
     .int()
     .min(1)
     .max(DATABASES_MAX)
     .default(DATABASES_MAX)
-    .describe('numbered databases, from 0: each is made when a client first selects it'),
+    .describe(
+      'Number of databases that clients can SELECT by number, starting at 0. Each database is created when a client first selects it.',
+    ),
   maxClients: z
     .int()
     .min(1)
     .max(100_000)
     .default(10_000)
-    .describe('client connections at once, both RESP ports together. CONFIG SET changes it'),
+    .describe(
+      'Maximum number of concurrent client connections, on port and cluster-port combined. Can be changed with CONFIG SET.',
+    ),
   electionTimeoutMs: ms(100, 1000).describe(
-    'silence of a leader after which followers campaign, times 1 to 2',
+    'Raft election timeout. A follower starts an election if it gets no message from the leader for a random time between one and two times this value.',
   ),
-  heartbeatMs: ms(10, 100).describe('between two heartbeats of a leader'),
-  leaseMs: ms(10, 300).describe('how long a heartbeat ack promises no vote to others'),
+  heartbeatMs: ms(10, 100).describe(
+    'Interval between the Raft heartbeats that a leader sends to its followers.',
+  ),
+  leaseMs: ms(10, 300).describe(
+    'Duration of the leader lease. After acknowledging a heartbeat, a follower does not vote for another candidate for this long.',
+  ),
   reads: z
     .enum(['lease', 'index'])
     .default('lease')
-    .describe('lease: the leader answers alone while its lease holds; index: each read asks a majority'),
+    .describe(
+      'How the leader makes reads linearizable. With lease, it serves reads locally while its lease is valid. With index, it confirms its leadership with a quorum for each read (Raft ReadIndex).',
+    ),
   asyncSendMs: ms(0, 20).describe(
-    'how long entries of async tables wait to go to the followers together; nothing that WAIT waits for does',
+    'How long the leader batches log entries of async tables before it sends them to followers. Entries that a WAIT command is waiting for are sent immediately.',
   ),
   spareSendMs: ms(0, 0).describe(
-    'how long entries wait to go to followers without whom there is a majority; 0: at once',
+    'How long the leader may delay log entries to followers that are not needed for a quorum. 0 sends entries to all followers immediately.',
   ),
-  quiesceAfterMs: ms(1000, 10_000).describe('a slot that nobody used for so long goes to sleep'),
-  peerSilenceMs: ms(200, 1500).describe('a peer that is connected and silent for so long is taken for gone'),
+  quiesceAfterMs: ms(1000, 10_000).describe(
+    'Quiesce a slot that has been idle for this long. A quiesced slot sends no Raft heartbeats until it is used again.',
+  ),
+  peerSilenceMs: ms(200, 1500).describe(
+    'Consider a connected node down if it has sent nothing for this long.',
+  ),
   requestTimeoutMs: ms(10, 5000).describe(
-    'without an answer from its leader for so long a command is answered as not done or as uncertain',
+    "How long a command waits for a reply from its slot's leader. After that, the client gets TRYAGAIN if the command was not executed, or UNCERTAIN if it may have been.",
   ),
-  noLeaderTimeoutMs: ms(0, 5000).describe('a slot without leader for so long answers CLUSTERDOWN'),
+  noLeaderTimeoutMs: ms(0, 5000).describe(
+    'How long a command waits for its slot to have a leader before it fails with CLUSTERDOWN. The wait is capped at request-timeout-ms.',
+  ),
   drainNoticeMs: ms(0, 1000).describe(
-    'how long a stopping node takes new clients while balancers notice that it is not ready',
+    'How long a node that is shutting down keeps accepting new connections, so that load balancers have time to notice that it is not ready.',
   ),
-  drainTimeoutMs: ms(0, 5000).describe('how long a stopping node serves clients that have not left'),
-  proposalBytesMax: bytes(1024, 72 * MIB).describe('largest log entry'),
-  entryBytesTarget: bytes(1024, 256 * 1024).describe('a log entry takes no further command beyond this'),
-  uncommittedBytesMax: bytes(1024, 128 * MIB).describe('entries of one slot that wait for a majority'),
+  drainTimeoutMs: ms(0, 5000).describe(
+    'Maximum time for which a node that is shutting down keeps serving clients that are still connected.',
+  ),
+  proposalBytesMax: bytes(1024, 72 * MIB).describe(
+    'Maximum size of a Raft log entry. A command or transaction that needs a larger entry is rejected.',
+  ),
+  entryBytesTarget: bytes(1024, 256 * 1024).describe(
+    'Target size of a Raft log entry. The leader stops adding commands to an entry once it reaches this size.',
+  ),
+  uncommittedBytesMax: bytes(1024, 128 * MIB).describe(
+    'Maximum total size of the log entries of one slot that are waiting to be committed by a quorum.',
+  ),
   inflightBytesMax: bytes(1024, 4 * MIB).describe(
-    'entries of one slot sent to one follower and not acknowledged',
+    'Maximum total size of the log entries of one slot that have been sent to a follower but not yet acknowledged.',
   ),
   logMemoryBytesMax: bytes(1024, 16 * MIB).describe(
-    'applied entries kept in memory for followers, no more than a 64th of the pool or 4 MiB; the slots of the node share it. Small ones take twice what they count',
+    'Maximum size of the applied log entries that are cached in memory for followers, shared by all slots on the node. It is capped at 1/64 of pool-bytes or 4 MiB, whichever is larger. Small entries use about twice their counted size.',
   ),
   logTailBytes: bytes(1024, 512 * MIB).describe(
-    'applied entries kept on disk for followers that lag; the slots of the node share it',
+    'Size of the applied log entries that are retained on disk so that lagging followers can catch up without a snapshot, shared by all slots on the node.',
   ),
   snapshotLogBytesMax: bytes(0, 128 * MIB).describe(
-    'log of one slot kept beyond that while a snapshot of it is under way, or it is being split',
+    'Size of the log that one slot may retain beyond log-tail-bytes while it is sending a snapshot or being split.',
   ),
   snapshotBytesPerSecond: bytes(MIB, 64 * MIB).describe(
-    'pace of all snapshots that this node sends. CONFIG SET changes it',
+    'Rate limit for all Raft snapshots that this node sends, combined. Can be changed with CONFIG SET.',
   ),
-  snapshotTransfersMax: z.int().min(1).max(64).default(2).describe('snapshots under way at once, each way'),
+  snapshotTransfersMax: z
+    .int()
+    .min(1)
+    .max(64)
+    .default(2)
+    .describe(
+      'Maximum number of snapshots that this node sends concurrently. The same limit applies separately to the snapshots that it receives.',
+    ),
   verifyBytesPerSecond: bytes(0, MIB / 8).describe(
-    'pace of the background check that compares the replicas of the slots that this node leads; 0 disables it. CONFIG SET changes it',
+    'Rate limit for the background consistency check, which compares the replicas of the slots that this node leads. 0 disables the background check. Can be changed with CONFIG SET.',
   ),
   verifyIntervalSeconds: z
     .int()
     .min(1)
     .default(3600)
-    .describe('time between two background checks of a slot; 24 times as long for a slot without writes'),
+    .describe(
+      'Interval between background consistency checks of a slot. A slot without writes since its last check waits 24 times as long.',
+    ),
   binlogBytesMax: bytes(MIB, 1024 * MIB).describe(
-    'the binlog is freed of what is no longer needed beyond this',
+    'Binlog size above which the node purges log entries that are no longer needed. This is a threshold, not a hard limit.',
   ),
-  segmentBytes: bytes(64 * 1024, 64 * MIB).describe('size of a binlog segment file'),
+  segmentBytes: bytes(64 * 1024, 64 * MIB).describe('Size of each binlog segment file.'),
   freeBytesMin: bytes(0, 256 * MIB).describe(
-    'with less free disk than this a node is low on disk: a slot refuses writes that may need room when most of its nodes are low, and all writes when its leader has less than half of this',
+    'A node is low on disk space if it has less free space than this. A slot rejects writes that may need more space when a majority of its nodes are low, and rejects all writes when its leader has less than half this amount.',
   ),
   memoryPercent: z
     .number()
@@ -179,83 +251,112 @@ export const nodeConfigSchema = z.object({
     .max(100)
     .default(100)
     .describe(
-      "this node's share of the memory of its container or machine; with less than about 4 GiB, the defaults of pool-bytes and the other memory budgets shrink to fit",
+      "Percentage of the container's or host's memory that this node may use. If that is less than about 4 GiB, the defaults of pool-bytes and the other memory limits are reduced to fit.",
     ),
   poolBytes: bytes(MIB, 1024 * MIB).describe(
-    'records, pages and names of keys in memory; the slots of the node share it. CONFIG SET lowers it, and sets it back',
+    'Size of the buffer pool, which caches records, pages and key names and is shared by all slots on the node. CONFIG SET can lower it, but cannot raise it above its value at startup.',
   ),
   dirtyBytesTarget: bytes(MIB, 64 * MIB).describe(
-    'a checkpoint starts when the node has this much unwritten, or a quarter of the pool',
+    'Start a checkpoint when the node has this much dirty data (changes not yet written to the storage engine). It is capped at a quarter of pool-bytes.',
   ),
   dirtyBytesMax: bytes(MIB, 256 * MIB).describe(
-    'applying waits for the checkpoint beyond this, or half of the pool',
+    'Stall writes until a checkpoint completes when the node has this much dirty data. It is capped at half of pool-bytes.',
   ),
-  checkpointIntervalMs: ms(10, 5000).describe('between two checkpoints when little is dirty'),
+  checkpointIntervalMs: ms(10, 5000).describe(
+    'Interval between checkpoints while the amount of dirty data is below dirty-bytes-target.',
+  ),
   checkpointBytesMax: bytes(64 * 1024, 16 * MIB).describe(
-    'size of a checkpoint batch; one that holds a single slot may be as large as dirty-bytes-target',
+    'Maximum size of one checkpoint write batch. A batch that contains a single slot may be as large as dirty-bytes-target.',
   ),
   outstandingRequestsMax: z
     .int()
     .min(1)
     .default(20_000)
-    .describe('requests of one slot taken and not answered'),
-  protoMaxBulkLen: bytes(1024, DEFAULT_PARSER_LIMITS.bulkBytesMax).describe('largest argument of a command'),
+    .describe('Maximum number of pending requests in one slot. Further requests are rejected with TRYAGAIN.'),
+  protoMaxBulkLen: bytes(1024, DEFAULT_PARSER_LIMITS.bulkBytesMax).describe(
+    'Maximum size of a single command argument, such as a key or a value.',
+  ),
   clientOutputBufferMax: bytes(64 * 1024, DEFAULT_CONNECTION_LIMITS.replyBytesMax).describe(
-    'replies a client may leave unread before it is cut off',
+    'Disconnect a client whose unread replies exceed this size. This is also the maximum size of a single reply.',
   ),
   subscriberOutputBufferMax: bytes(64 * 1024, DEFAULT_CONNECTION_LIMITS.pushBytesMax).describe(
-    'messages of channels a client may leave unread before it is cut off. CONFIG SET changes it',
+    'Disconnect a Pub/Sub subscriber whose unread messages exceed this size. Can be changed with CONFIG SET.',
   ),
   notifyKeyspaceEvents: z
     .string()
-    .regex(/^[Ag$lshzxetdnKEm]*$/, 'letters of Ag$lshzxeKEtmdn')
+    .regex(/^[Ag$lshzxetdnKEm]*$/, 'a combination of the characters Ag$lshzxeKEtmdn')
     .default('')
-    .describe("events of keys that subscribers hear, by Redis' letters; none: off"),
+    .describe(
+      'Classes of keyspace events to publish, using the same flag characters as Redis. An empty value disables notifications. CONFIG SET changes it for the whole cluster.',
+    ),
   trackingTableMaxKeys: z
     .int()
     .min(1)
     .default(1_000_000)
-    .describe('keys of which clients of this node keep copies (CLIENT TRACKING). CONFIG SET changes it'),
+    .describe(
+      'Maximum number of keys that this node tracks for client-side caching (CLIENT TRACKING). Can be changed with CONFIG SET.',
+    ),
   clusterSlotStatsEnabled: z
     .boolean()
     .default(false)
-    .describe('count what each hash slot costs, for CLUSTER SLOT-STATS. CONFIG SET changes it'),
+    .describe(
+      'Collect usage statistics for each hash slot, for CLUSTER SLOT-STATS. Can be changed with CONFIG SET.',
+    ),
   timeout: z
     .int()
     .min(0)
     .default(0)
-    .describe('seconds after which an idle client is disconnected; 0: never. CONFIG SET changes it'),
+    .describe(
+      'Disconnect a client that has been idle for this many seconds. 0 disables the timeout. Can be changed with CONFIG SET.',
+    ),
   enableDebugCommand: z
     .enum(['no', 'local', 'yes'])
     .default('no')
-    .describe('who may use DEBUG: nobody, clients on this machine, or everybody'),
+    .describe(
+      'Which clients may run the DEBUG command: none (no), only clients on this host (local), or all (yes).',
+    ),
   slowlogLogSlowerThan: z
     .int()
     .min(-1)
     .default(10_000)
-    .describe('microseconds after which a command is in the slow log; -1: none is. CONFIG SET changes it'),
-  slowlogMaxLen: z.int().min(0).default(128).describe('entries of the slow log. CONFIG SET changes it'),
-  acllogMaxLen: z.int().min(0).default(128).describe('entries of ACL LOG. CONFIG SET changes it'),
+    .describe(
+      'Record a command in the slow log if it takes at least this many microseconds. -1 disables the slow log. Can be changed with CONFIG SET.',
+    ),
+  slowlogMaxLen: z
+    .int()
+    .min(0)
+    .default(128)
+    .describe('Maximum number of entries in the slow log. Can be changed with CONFIG SET.'),
+  acllogMaxLen: z
+    .int()
+    .min(0)
+    .default(128)
+    .describe('Maximum number of entries in the ACL LOG. Can be changed with CONFIG SET.'),
   latencyMonitorThreshold: ms(0, 0).describe(
-    'milliseconds after which LATENCY tells of a command; 0: of none. CONFIG SET changes it',
+    'Record a latency spike for the LATENCY command if a command takes at least this many milliseconds. 0 disables the latency monitor. Can be changed with CONFIG SET.',
   ),
   traceEndpoint: z
     .url({ protocol: /^https?$/ })
     .optional()
     .describe(
-      'OTLP/HTTP address of an OpenTelemetry collector, as http://host:4318/v1/traces; none: no traces',
+      'OTLP/HTTP endpoint of an OpenTelemetry collector, such as http://host:4318/v1/traces. Tracing is disabled if this is not set.',
     ),
   tracePerThousand: z
     .number()
     .min(0)
     .max(1000)
     .default(1)
-    .describe('of a thousand requests, how many are traced'),
-  logTo: z.enum(['file', 'stderr']).default('file').describe('<data-dir>/log, or standard error'),
+    .describe(
+      'Trace sampling rate: the number of requests out of every thousand that are traced. May be a fraction.',
+    ),
+  logTo: z
+    .enum(['file', 'stderr'])
+    .default('file')
+    .describe('Where to write the log: to <data-dir>/log (file) or to standard error (stderr).'),
   logLevel: z
     .enum(['debug', 'info', 'warn', 'error'])
     .default('info')
-    .describe('least level that is logged. CONFIG SET changes it'),
+    .describe('Minimum severity of the messages to log. Can be changed with CONFIG SET.'),
 });
 
 boundedDefaults.add(nodeConfigSchema, {

@@ -225,7 +225,7 @@ export class ConsistencyChecker {
     const from = { row: row.toString('hex', 0, 6), page };
     const message = finding.hasMajority
       ? 'replicas have diverged; the minority is quarantined and will be rebuilt'
-      : 'replicas have diverged and no majority agrees; nothing is repaired';
+      : 'replicas have diverged and no majority agrees; no replica will be rebuilt';
     this.deps.env.log.error(message, { groupId, tableId, index, nodeIds, from, digests });
   }
 

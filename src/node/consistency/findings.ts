@@ -62,7 +62,7 @@ export class Findings {
       await pause(env, DRAIN_POLL_MS);
     }
     if (!slot.isClosed)
-      replicas.quarantine(slot, `its data differed from the majority's at log index ${index}`);
+      replicas.quarantine(slot, `its data differed from the majority of replicas at log index ${index}`);
   }
 }
 

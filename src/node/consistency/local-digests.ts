@@ -61,7 +61,7 @@ export class LocalDigests {
     } catch (error) {
       // The engine is reopened after a full disk, for example. A lasting failure stops the node at its next write.
       const fields = { groupId: slot.descriptor.groupId, why: String(error) };
-      if (!slot.isClosed) this.env.log.warn('could not compute a digest for the consistency check', fields);
+      if (!slot.isClosed) this.env.log.warn('failed to compute a digest for the consistency check', fields);
       return SKIPPED;
     } finally {
       this.computing.delete(slot);

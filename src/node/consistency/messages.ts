@@ -86,14 +86,14 @@ function readMessage(input: ByteReader): CheckMessage {
     case 'clean':
       return { ...header, kind };
     default:
-      throw new FormatError(`consistency check message of kind ${code}`);
+      throw new FormatError(`unknown consistency check message kind ${code}`);
   }
 }
 
 function readDigestReply(input: ByteReader): DigestReply {
   const [code, text] = [input.u8(), input.text()];
   const kind = OUTCOMES[code];
-  if (kind === undefined) throw new FormatError(`consistency check answer of kind ${code}`);
+  if (kind === undefined) throw new FormatError(`unknown consistency check outcome ${code}`);
   return kind === 'digest' ? { kind, hash: text } : kind === 'unreadable' ? { kind, reason: text } : { kind };
 }
 

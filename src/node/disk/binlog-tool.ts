@@ -31,7 +31,7 @@ function locateBinlog(directory: string): Files {
   const root = basename(path) === BINLOG_DIRECTORY ? dirname(path) : path;
   if (!existsSync(join(root, BINLOG_DIRECTORY)))
     throw new Error(
-      `no binlog in ${directory}: expected a node's data-dir, or the folder ${BINLOG_DIRECTORY} in it`,
+      `no binlog found in ${directory}: expected a node's data-dir or its ${BINLOG_DIRECTORY} subdirectory`,
     );
   return nodeFiles(root);
 }

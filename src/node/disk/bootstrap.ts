@@ -37,7 +37,7 @@ export async function bootstrap(config: NodeConfig, stopped: Promise<void>): Pro
   if (!config.bootstrap || config.pm[0] !== ownManagerAddress(config)) return true;
   if (existsSync(join(config.dataDir, 'node-1', IDENTITY_FILE)))
     throw new Error(
-      `data-dir ${config.dataDir} holds a cluster from \`talus restore\` or \`talus start\`, which a new cluster would ignore: run \`talus init\` or \`talus start\` on it, or choose another data-dir`,
+      `data-dir ${config.dataDir} contains a cluster created by \`talus restore\` or \`talus start\`, which a new cluster would ignore: run \`talus init\` or \`talus start\` on it, or choose another data-dir`,
     );
   const directory = await openProcessDirectory({ ...config, process: config.name });
   try {
@@ -45,10 +45,11 @@ export async function bootstrap(config: NodeConfig, stopped: Promise<void>): Pro
     const decision = await pollOtherNodes(config, env, stopped);
     if (decision === 'found')
       env.log.info(
-        'cluster founded',
+        'initialized a new cluster',
         await writeInitialFiles(nodeFiles(config.dataDir), env.random, advertisedAddress(config)),
       );
-    if (decision === 'join') env.log.info('the other nodes have a cluster: this one joins it as a new node');
+    if (decision === 'join')
+      env.log.info('the other nodes already belong to a cluster; joining it as a new node');
     return decision !== 'wait';
   } finally {
     await directory.close();
@@ -60,7 +61,7 @@ export async function bootstrapWarnings({ bootstrap, dataDir }: NodeConfig): Pro
   const topology = bootstrap ? await readJson<Topology>(nodeFiles(dataDir), TOPOLOGY_FILE) : undefined;
   if (topology === undefined || topology.tables.some(isManagerTable)) return [];
   return [
-    'this cluster was made with a PM process, which has its metadata: data flows, but nothing can be changed until that PM runs (with Docker: compose.pm.yaml)',
+    "this cluster's metadata is stored by a separate PM process: reads and writes work, but the cluster cannot be changed until that PM is running (with Docker, use compose.pm.yaml)",
   ];
 }
 
@@ -82,7 +83,7 @@ async function pollOtherNodes(
     const decision = decideBootstrap(replies);
     if (decision !== 'wait') return decision;
     const unreachable = replies.filter((reply) => reply.state === 'unknown');
-    const what = `the cluster is founded when all nodes are here: no answer from ${unreachable.map(({ address }) => address).join(', ')}`;
+    const what = `the cluster is initialized once all nodes are up; no reply from ${unreachable.map(({ address }) => address).join(', ')}`;
     if (what !== lastLogged) env.log.info('waiting', { what, why: unreachable[0]!.why });
     lastLogged = what;
   }

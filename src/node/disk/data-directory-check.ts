@@ -76,7 +76,7 @@ export async function checkDataDirectory(
   const reason = await checkRegistration(clientOptions, request);
   if (reason === undefined) return directoryInfo;
   throw new Error(
-    `data-dir ${dataDir} (node id ${identity.nodeId} of cluster ${identity.clusterId}) is refused by the placement manager: ${reason}`,
+    `the placement manager rejected data-dir ${dataDir} (node id ${identity.nodeId} of cluster ${identity.clusterId}): ${reason}`,
   );
 }
 
@@ -92,7 +92,7 @@ async function rejectClone(
   const address = hostPort(recorded.host, recorded.peerPort);
   const running = await exchangeAddresses(address, clientOptions);
   if (running?.clusterId === clusterId && running.nodeId === nodeId)
-    throw new Error(`data-dir ${dataDir} is rejected: ${formatCloneRejection(nodeId, name, address)}`);
+    throw new Error(`cannot use data-dir ${dataDir}: ${formatCloneRejection(nodeId, name, address)}`);
 }
 
 /** A path that is not a folder counts as an empty one here: opening the folder reports it. */

@@ -39,10 +39,10 @@ const TRANSFER_INTERVAL_MS = 5000;
 
 /** Log messages, indexed by `DiskState`. */
 const SPACE_MESSAGES: readonly string[] = [
-  'the disk has room again',
-  'the disk is nearly full: writes that take room are refused where no other node has any',
-  'the disk is full but for the reserve: no writes',
-  'the disk is full: the log waits for room',
+  'free disk space is back to normal',
+  'the disk is nearly full: slots reject writes that need more space if a majority of their nodes are also low on space',
+  'the disk is full except for the reserved space: rejecting all writes',
+  'the disk is full: binlog writes are blocked until space is freed',
 ];
 
 /**

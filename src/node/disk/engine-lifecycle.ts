@@ -51,12 +51,14 @@ export function createEngineOpener(
     const pauseBetweenTables = (): Promise<void> => pause(env, SCRUB_PAUSE_MS);
     await scrubTables(path, tables, pauseBetweenTables, () => closed);
     if (tables.length > 0 && !closed)
-      env.log.info('all tables of the engine are whole', { tables: tables.length });
+      env.log.info('engine scrub finished; all table files are intact', { tables: tables.length });
   };
   const scratchPath = join(dataDir, 'engine-process');
   const warnOnError = (message: string) => (error: unknown) => env.log.warn(message, { why: String(error) });
   const disableMmap = (): Promise<void> =>
-    exhaustMmapLimit(scratchPath).catch(warnOnError('tables of the engine are mapped into memory'));
+    exhaustMmapLimit(scratchPath).catch(
+      warnOnError('failed to disable memory mapping of engine table files'),
+    );
   const onRepaired = (rows: number): void =>
     env.log.info('rewrote engine rows that an earlier release may have left at risk of stale reads', {
       rows,
@@ -69,14 +71,18 @@ export function createEngineOpener(
       suspect,
     });
     void scrub(unchecked).catch((error) => {
-      if (isCorruption(error)) env.log.error('the engine is damaged', { damage: error.message });
+      if (isCorruption(error)) env.log.error('the storage engine is corrupt', { damage: error.message });
       fatal(error);
     });
     return engine;
   };
   return {
     openEngine: async () => {
-      await lowerCompactionPriority(scratchPath).catch(warnOnError('the engine compacts at full priority'));
+      await lowerCompactionPriority(scratchPath).catch(
+        warnOnError(
+          'failed to lower the priority of the compaction thread; compactions run at normal priority',
+        ),
+      );
       const suspect =
         (await exists(join(dataDir, CORRUPTION_FILE))) || (await exists(join(dataDir, SUSPECT_FILE)));
       const engine = await open(suspect);
@@ -85,7 +91,9 @@ export function createEngineOpener(
     },
     replaceEngine: async () => {
       closed = true;
-      env.log.warn('the damaged engine was put aside', { folder: await quarantineEngine(path) });
+      env.log.warn('moved the corrupt storage engine to a quarantine directory', {
+        folder: await quarantineEngine(path),
+      });
       closed = false;
       return open(false);
     },

@@ -29,7 +29,8 @@ const FIRST_GROUP_ID = 1;
 /** Rejects with one sentence when the folder belongs to a node already. The node that runs there next is the first of a new cluster. */
 export async function initCluster(config: NodeConfig): Promise<Identity> {
   const { dataDir, name } = config;
-  if (!config.manager) throw new Error('manager: expected true, as the first node carries the manager');
+  if (!config.manager)
+    throw new Error('manager: must be true, because the first node runs the built-in placement manager');
   await rejectIfDirectoryLocked(dataDir);
   const directory = await openProcessDirectory({ ...config, process: name });
   try {
@@ -37,10 +38,10 @@ export async function initCluster(config: NodeConfig): Promise<Identity> {
     const existing = await readJson<Identity>(files, IDENTITY_FILE);
     if (existing !== undefined) {
       const owner = `node ${existing.nodeId} of cluster ${existing.clusterId}`;
-      throw new Error(`data-dir ${dataDir} belongs to ${owner}: a new cluster needs an empty one`);
+      throw new Error(`data-dir ${dataDir} belongs to ${owner}: a new cluster needs an empty data-dir`);
     }
     const identity = await writeInitialFiles(files, systemEnv(silentLog).random, advertisedAddress(config));
-    directory.log.info('cluster founded', identity);
+    directory.log.info('initialized a new cluster', identity);
     return identity;
   } finally {
     await directory.close();

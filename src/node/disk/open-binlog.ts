@@ -18,12 +18,12 @@ export async function openNodeBinlog(
     appliedIndexOf,
   );
   const { tornBytes, corruption } = opened;
-  if (tornBytes > 0) env.log.info('cut off a last batch that nobody was promised', { tornBytes });
-  for (const place of corruption) env.log.error('the binlog is damaged', { place });
+  if (tornBytes > 0) env.log.info('truncated unacknowledged batch at end of binlog', { tornBytes });
+  for (const place of corruption) env.log.error('the binlog is corrupt', { place });
   opened
     .scrub(() => pause(env, SCRUB_PAUSE_MS))
     .then((segments) => {
-      if (segments > 0) env.log.info('all segments of the binlog are whole', { segments });
+      if (segments > 0) env.log.info('binlog scrub finished; all segments are intact', { segments });
     }, fatal);
   return opened;
 }

@@ -12,6 +12,7 @@ import { RangeMappedEngine } from '../../slot/engine/range-mapped-engine.js';
 import { isCorruption } from '../../storage/corruption.js';
 import { openChecksumEngine } from '../../storage/engine/checksum-engine.js';
 import type { Engine } from '../../storage/engine/engine.js';
+import { plural } from '../../util/plural.js';
 import { IDENTITY_FILE, type Identity } from '../identity/data-directory.js';
 import { readJson } from '../identity/json-files.js';
 import { CorruptionLog, findSoleReplicas } from '../replicas/corrupt-replicas.js';
@@ -39,7 +40,9 @@ async function openOrReplace(runtime: NodeRuntime): Promise<Omit<OpenedEngine, '
     if (!isCorruption(error) || runtime.replaceEngine === undefined) throw error;
     await requireNoSoleReplicas(runtime, error);
     const { replaceEngine } = runtime;
-    runtime.env.log.error('the engine is damaged; a fresh one takes its place', { damage: error.message });
+    runtime.env.log.error('the storage engine is corrupt; replacing it with an empty one', {
+      damage: error.message,
+    });
     return openAndRead(() => replaceEngine());
   }
 }
@@ -63,8 +66,8 @@ async function requireNoSoleReplicas({ files }: NodeRuntime, error: Error): Prom
   const [first] = soleReplicas;
   if (first === undefined) return;
   throw new Error(
-    `the engine is damaged (${error.message}), and ${soleReplicas.length} slots have their only copy in it, ` +
-      `${first.slot} of table ${first.table.name} first: nothing was changed. Bring the file back, or move the folder engine away ` +
-      'to go on without them',
+    `the storage engine is corrupt (${error.message}) and contains the only replica of ${plural(soleReplicas.length, 'slot')}, ` +
+      `including slot ${first.slot} of table ${first.table.name}. Nothing was changed. Restore the file, or move the engine directory away ` +
+      'to start without that data',
   );
 }

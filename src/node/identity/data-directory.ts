@@ -51,13 +51,13 @@ export async function readDataDirectory(
   if (format !== DIRECTORY_FORMAT) {
     const age = format > DIRECTORY_FORMAT ? 'a newer' : 'an older';
     throw new Error(
-      `data-dir ${directory} is of format ${format}, this program reads format ${DIRECTORY_FORMAT}: ${age} version of Talus wrote it`,
+      `data-dir ${directory} was written by ${age} version of Talus: it has format ${format}, but this version reads format ${DIRECTORY_FORMAT}`,
     );
   }
   if (stored.name !== undefined && stored.name !== name) {
     throw new Error(
-      `data-dir ${directory} belongs to node ${stored.name} (id ${nodeId} of cluster ${clusterId}), this is ${name}: ` +
-        `set another data-dir, or change the name in ${join(directory, IDENTITY_FILE)} if the node is to be renamed`,
+      `data-dir ${directory} belongs to node ${stored.name} (id ${nodeId} of cluster ${clusterId}), but this node is named ${name}: ` +
+        `use another data-dir or, to rename the node, change the name in ${join(directory, IDENTITY_FILE)}`,
     );
   }
   return { identity: { clusterId, nodeId }, boot };

@@ -16,7 +16,7 @@ export async function readJson<T>(files: Files, path: string): Promise<T | undef
     return JSON.parse(bytes.toString()) as T;
   } catch (error) {
     throw new Error(
-      `${path} is damaged (${(error as Error).message}): bring it back, or give the node an empty data-dir`,
+      `${path} is corrupt (${(error as Error).message}): restore the file, or start the node with an empty data-dir`,
     );
   }
 }
@@ -59,7 +59,7 @@ export function createRetryingWriter(
         return await write();
       } catch (error) {
         if (!isDiskFull(error)) throw error;
-        env.log.warn('a file waits for room on the disk', { path });
+        env.log.warn('the disk is full; waiting for free space to write a file', { path });
       }
       await pause(env, DISK_FULL_RETRY_MS);
     }

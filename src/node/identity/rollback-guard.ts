@@ -13,9 +13,9 @@ export const ROLLED_BACK_FILE = 'rolled-back.json';
 type Replica = Pick<NodeSlot, 'raft' | 'leaderNodeId'>;
 
 const CATCHING_UP_WARNING =
-  'may have been rolled back to an earlier state of its disk: until its replicas have caught up, they vote only when all other replicas are up';
+  'may have been rolled back to an earlier state of its disk; until its replicas have caught up, they vote only when all other replicas are up';
 const DETECTED_LATE_WARNING =
-  'was rolled back to an earlier state of its disk, and may have voted before a peer noticed: acknowledged writes may be lost. ' +
+  'was rolled back to an earlier state of its disk and may have voted before a peer detected this, so acknowledged writes may have been lost. ' +
   'Check your data, then restart the node to clear this warning';
 
 export class RollbackGuard {
@@ -68,9 +68,7 @@ export class RollbackGuard {
   private write(work: () => Promise<void>): Promise<void> {
     this.writing = this.writing
       .then(work)
-      .catch((reason) =>
-        this.env.log.warn(`${ROLLED_BACK_FILE} could not be updated`, { why: String(reason) }),
-      );
+      .catch((reason) => this.env.log.warn(`failed to update ${ROLLED_BACK_FILE}`, { why: String(reason) }));
     return this.writing;
   }
 }

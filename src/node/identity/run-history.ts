@@ -109,7 +109,7 @@ export class RunHistory implements RunMarks {
     if (run !== undefined && run.tick >= seen.tick) return;
     this.update({ rolledBackIn: this.boot.number });
     this.onRollback(
-      `node ${peer} has seen a later state of this data directory (start ${seen.number}, tick ${seen.tick})`,
+      `node ${peer} has seen a later state of this data directory (boot ${seen.number}, tick ${seen.tick})`,
     );
   }
 
@@ -130,7 +130,7 @@ export class RunHistory implements RunMarks {
     };
     const onFailed = (error: unknown): void => {
       this.isDirty = true;
-      this.env.log.debug(`${RUNS_FILE} could not be written`, { why: String(error) });
+      this.env.log.debug(`failed to write ${RUNS_FILE}`, { why: String(error) });
     };
     this.saving = writeJson(this.files, RUNS_FILE, stored)
       .then(onSaved, onFailed)

@@ -82,7 +82,11 @@ export class SlotSizes {
         // Warn unless the node is stopping: then the engine is closed, and no size is needed.
         const { groupId, slot: slotNumber } = slot.descriptor;
         if (this.timer !== undefined)
-          this.env.log.warn('a slot was not measured', { groupId, slot: slotNumber, why: error });
+          this.env.log.warn('failed to measure the size of a slot', {
+            groupId,
+            slot: slotNumber,
+            why: error,
+          });
       }
     }
   }

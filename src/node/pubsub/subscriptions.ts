@@ -39,7 +39,10 @@ export class Subscriptions {
     this.subscribers.delete(topic);
     this.topics.delete(topic);
     const [listed, heard] = [this.topics.size, this.subscribers.size];
-    invariant(listed === heard, 'peers are sent other topics than clients listen to', { listed, heard });
+    invariant(listed === heard, 'the topics announced to peers do not match the subscribed topics', {
+      listed,
+      heard,
+    });
     return true;
   }
 

@@ -48,9 +48,13 @@ export class TrackingTable {
   removeClient(client: TrackingClient): void {
     for (const name of this.keysByClient.get(client) ?? []) {
       const clients = this.clientsByKey.get(name);
-      invariant(clients?.has(client) === true, 'a connection has a copy that its key does not list', {
-        keys: this.keyCount,
-      });
+      invariant(
+        clients?.has(client) === true,
+        'tracking table is inconsistent: a connection tracks a key that does not list it',
+        {
+          keys: this.keyCount,
+        },
+      );
       clients.delete(client);
       if (clients.size === 0) this.clientsByKey.delete(name);
       this.itemCount--;
@@ -94,7 +98,10 @@ export class TrackingTable {
       this.clientsByKey.delete(name);
     }
     const { itemCount, keyCount } = this;
-    invariant(itemCount >= keyCount, 'a key is tracked for no connection', { itemCount, keyCount });
+    invariant(itemCount >= keyCount, 'tracking table is inconsistent: a tracked key has no connections', {
+      itemCount,
+      keyCount,
+    });
     for (const [client, clientKeys] of changedByClient) client.invalidate(clientKeys, writer);
   }
 

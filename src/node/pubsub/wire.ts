@@ -118,7 +118,7 @@ export function decodePubSubFrame(bytes: Buffer): PubSubFrame {
     case 'counts':
       return { kind, id: number, counts: readUntilEnd(input, () => input.varint()) };
     default:
-      throw new FormatError('kind of a channel frame');
+      throw new FormatError('unknown Pub/Sub frame kind');
   }
 }
 

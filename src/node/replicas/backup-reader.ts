@@ -79,7 +79,7 @@ export class BackupReader implements SlotReader {
       const batch = await this.node.binlog.read(slot.replicaId, next, READ_BYTES);
       const entries = batch.filter(({ index }) => index <= last);
       if (entries[0]?.index !== next)
-        throw new NotReadable('gone', `the log of slot group ${groupId} begins after entry ${next}`);
+        throw new NotReadable('gone', `entry ${next} is no longer in the log of Raft group ${groupId}`);
       next += entries.length;
       yield* frameEntries(entries);
     }
@@ -98,7 +98,7 @@ export class BackupReader implements SlotReader {
       );
     });
     if (slot === undefined || outcome.kind !== 'done')
-      throw new NotReadable('elsewhere', `this node doesn't lead slot group ${groupId}`);
+      throw new NotReadable('elsewhere', `this node is not the leader of Raft group ${groupId}`);
     return slot;
   }
 }

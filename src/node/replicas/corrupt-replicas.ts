@@ -108,7 +108,7 @@ export class CorruptReplicas {
       replicaId: replica.replicaId,
       damaged: replica.reason,
     };
-    this.deps.env.log.error('replica is damaged and stays shut', fields);
+    this.deps.env.log.error('replica is corrupt; quarantined', fields);
   }
 
   /** Removes the replica unless that was done before. */
@@ -119,7 +119,7 @@ export class CorruptReplicas {
   /** Removes a damaged replica whose group has removed it or has ended. Its tombstone is durable before anything else of it is removed. */
   async destroy({ replicaId, descriptor }: CorruptReplica): Promise<void> {
     const { env, binlog, checkpointer, corruptionLog } = this.deps;
-    env.log.info('damaged replica removed', logFields(descriptor));
+    env.log.info('removed corrupt replica', logFields(descriptor));
     await binlog.append([{ kind: 'tombstone', replicaId, tombstone: encodeDescriptor(descriptor) }]);
     await corruptionLog?.remove(replicaId);
     this.byGroup.delete(descriptor.groupId);
@@ -133,7 +133,8 @@ export class CorruptReplicas {
       const group = view.locate(groupId)?.group;
       const member = group && desiredMemberIds(group).find((candidate) => nodeIdOf(candidate) === nodeId);
       if (member === undefined || !this.retired.has(groupId, member)) continue;
-      const reason = this.byGroup.get(groupId)?.reason ?? 'the record that created it is not in the binlog';
+      const reason =
+        this.byGroup.get(groupId)?.reason ?? "the replica's descriptor is missing from the binlog";
       lost.push({ groupId, incarnation: incarnationOf(member), why: reason });
     }
     return lost;
@@ -143,7 +144,7 @@ export class CorruptReplicas {
   requireRecoverable(view: TopologyView, nodeId: number, healthyCount: number): void {
     const lost = findUnrecoverable(this.all, view, nodeId);
     for (const { descriptor, reason } of lost)
-      this.deps.env.log.error('the only copy of a slot is damaged', {
+      this.deps.env.log.error('the only replica of a slot is corrupt', {
         ...logFields(descriptor),
         damaged: reason,
       });
@@ -151,8 +152,8 @@ export class CorruptReplicas {
     if (first === undefined || healthyCount > 0 || lost.length < this.size) return;
     const { slot, tableId } = first.descriptor;
     throw new Error(
-      `all ${lost.length} slots here are damaged and have no other copy; slot ${slot} of table ${tableId}: ${first.reason}. ` +
-        'Bring back the damaged files, or give the node an empty data-dir and drop the tables',
+      `every slot on this node (${lost.length} in total) is corrupt and has no other replica; slot ${slot} of table ${tableId}: ${first.reason}. ` +
+        'Restore the corrupt files, or start the node with an empty data-dir and drop the tables',
     );
   }
 }

@@ -53,7 +53,7 @@ export class IncomingSnapshots<R> {
     this.closed = true;
     const transfers = [...this.inProgress.values()];
     for (const { slot, receiver } of transfers) {
-      receiver.cancel('the node stops');
+      receiver.cancel('the node is shutting down');
       slot.installer.close();
     }
     await Promise.all(transfers.map(({ finished }) => finished));
@@ -69,20 +69,21 @@ export class IncomingSnapshots<R> {
     if (reason !== undefined) return sendAck({ kind: 'refused', transferId, reason });
     if (this.countOtherTransfers(slot) >= this.deps.settings.incomingMax)
       return sendAck({ kind: 'busy', transferId });
-    for (const { receiver } of this.transfersFor(slot)) receiver.cancel('replaced by a newer one');
+    for (const { receiver } of this.transfersFor(slot)) receiver.cancel('replaced by a newer snapshot');
     this.start(slot, offer, sendAck);
   }
 
   private findRejectionReason(slot: Slot<R>, offer: SnapshotBegin): string | undefined {
     const { from, to, term, meta, transferId } = offer;
     if (this.closed || slot.descriptor.memberId !== to || this.inProgress.has(transferId))
-      return 'not for this replica';
+      return 'the snapshot is not for this replica';
     const { appliedIndex: index, appliedTerm, configuration } = meta;
     const metadata = { index, term: appliedTerm, configuration };
-    if (!slot.onSnapshotOffered({ kind: 'snapshot', from, to, term, metadata })) return 'not needed';
+    if (!slot.onSnapshotOffered({ kind: 'snapshot', from, to, term, metadata }))
+      return 'the replica does not need this snapshot';
     if (this.deps.diskLow()) return 'the disk is nearly full';
     const installing = this.transfersFor(slot).some(({ receiver }) => receiver.isInstalling);
-    return installing ? 'another one is being installed' : undefined;
+    return installing ? 'another snapshot is being installed' : undefined;
   }
 
   /** Number of snapshots that are being received for other replicas. */
@@ -128,7 +129,7 @@ export class IncomingSnapshots<R> {
       else this.stats.failed++;
       const index = offer.meta.appliedIndex;
       if (installed) env.log.info('installed a snapshot', { groupId, slot: slotNumber, index, bytes });
-      else env.log.warn('a snapshot was not installed', { groupId, slot: slotNumber, index, why: reason });
+      else env.log.warn('failed to receive a snapshot', { groupId, slot: slotNumber, index, why: reason });
     } catch (error) {
       fatal(error);
     }

@@ -18,14 +18,15 @@ export class LostWriteStats {
     this.writes += writes;
     this.keys += keys;
     this.doubtfulWrites += uncertainWrites;
-    const message = 'writes of an async table were cut: another leader had not got them';
+    const message =
+      'acknowledged writes to an async table were lost because the new leader had not received them';
     this.log.warn(message, { groupId, tableId, slot, writes, keys, doubtfulWrites: uncertainWrites });
   };
 
   readonly onRolledBack = ({ descriptor, appliedPosition }: NodeSlot): void => {
     const { groupId, tableId, slot } = descriptor;
     this.rollbacks++;
-    this.log.info('a replica went back to its last checkpoint', {
+    this.log.info('replica rolled back to its last checkpoint', {
       groupId,
       tableId,
       slot,

@@ -97,7 +97,11 @@ export class ManagerReplica implements MetadataSlot {
       return { ...outcome, isPermanent: outcome.reason === 'tooLarge' || outcome.reason === 'diskFull' };
     const [reply] = outcome.replies;
     if (reply?.kind !== 'integer')
-      return { kind: 'refused', reason: 'it does not know of transactions', isPermanent: true };
+      return {
+        kind: 'refused',
+        reason: 'the metadata slot does not support transactions',
+        isPermanent: true,
+      };
     return { kind: 'done', revision: Number(reply.value) };
   }
 

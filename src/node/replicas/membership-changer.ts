@@ -122,13 +122,13 @@ export class MembershipChanger {
     const { groupId, tableId, slot: slotNumber } = slot.descriptor;
     const { log } = this.deps.env;
     const fields = { groupId, tableId, slot: slotNumber, why: step.reason };
-    if (step.isUnsafe) log.warn('a change of members waits, as it could cost the majority', fields);
-    else log.debug('a change of members waits', fields);
+    if (step.isUnsafe) log.warn('membership change is waiting because it could cause loss of quorum', fields);
+    else log.debug('membership change is waiting', fields);
   }
 
   private onFinished(slot: NodeSlot): void {
     const { groupId, tableId, slot: slotNumber } = slot.descriptor;
-    this.deps.env.log.info('members are as desired', { groupId, tableId, slot: slotNumber });
+    this.deps.env.log.info('membership change completed', { groupId, tableId, slot: slotNumber });
     this.deps.onSettled();
   }
 }

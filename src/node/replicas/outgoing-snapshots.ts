@@ -109,7 +109,7 @@ export class OutgoingSnapshots<R> {
     this.waiting = [];
     for (const timer of this.timers) timer.cancel();
     const activeTransfers = [...this.inProgress.values()];
-    for (const { sender } of activeTransfers) sender.cancel('the node stops');
+    for (const { sender } of activeTransfers) sender.cancel('the node is shutting down');
     await Promise.all(activeTransfers.map(({ finished }) => finished));
   }
 
@@ -119,7 +119,7 @@ export class OutgoingSnapshots<R> {
       if (at < 0) return;
       const next = this.waiting.splice(at, 1)[0]!;
       if (this.deps.isReachable(nodeIdOf(next.member)) && next.slot.isLeader) this.start(next);
-      else this.onFailed(next, 'not reachable, or not the leader any more');
+      else this.onFailed(next, 'the receiver is unreachable, or this node is no longer the leader');
     }
   }
 
@@ -145,7 +145,7 @@ export class OutgoingSnapshots<R> {
         slot.status.term === term &&
         membersOf(slot.status.configuration).includes(member),
     });
-    env.log.info('snapshot begins', {
+    env.log.info('sending snapshot', {
       groupId,
       slot: slot.descriptor.slot,
       to: nodeIdOf(member),
@@ -192,7 +192,7 @@ export class OutgoingSnapshots<R> {
   private onDelivered(request: SnapshotRequest<R>, index: number): void {
     const { env, settings } = this.deps;
     const { groupId, slot } = request.slot.descriptor;
-    env.log.info('snapshot installed', { groupId, slot, to: nodeIdOf(request.member), index });
+    env.log.info('snapshot sent and installed', { groupId, slot, to: nodeIdOf(request.member), index });
     this.stats.sent++;
     const retained = { slot: request.slot, after: index };
     this.retained.add(retained);
@@ -203,7 +203,7 @@ export class OutgoingSnapshots<R> {
   private onFailed(request: SnapshotRequest<R>, reason: string): void {
     const { env, settings } = this.deps;
     const { groupId, slot } = request.slot.descriptor;
-    env.log.warn('snapshot failed', { groupId, slot, to: nodeIdOf(request.member), why: reason });
+    env.log.warn('failed to send a snapshot', { groupId, slot, to: nodeIdOf(request.member), why: reason });
     this.stats.failed++;
     this.schedule(settings.retryMs, () => this.report(request, false));
   }
@@ -219,7 +219,7 @@ export class OutgoingSnapshots<R> {
 
   private report(request: SnapshotRequest<R>, ok: boolean): void {
     const key = requestKey(request.slot, request.member);
-    invariant(this.unreported.has(key), "a snapshot's result is reported twice", { key });
+    invariant(this.unreported.has(key), 'the result of a snapshot was reported twice', { key });
     this.unreported.delete(key);
     if (!this.closed) request.slot.reportSnapshot(request.member, ok);
   }

@@ -11,6 +11,7 @@
  */
 import { userTables } from '../../cluster/manager-table.js';
 import type { PlacementClient } from '../../cluster/topology.js';
+import { plural } from '../../util/plural.js';
 import type { NodeSettings } from '../config/settings.js';
 import type { LeaderCache } from '../routing/leader-cache.js';
 import { hasDesiredReplica } from '../topology/members.js';
@@ -70,7 +71,7 @@ export class Readiness {
     if (!this.hasEnoughLeaders(view))
       return [`${this.describeLeaderless(view, this.findLeaderless(view))}${suffix}`];
     return (this.deps.health?.partitionedLeaderNodeIds ?? []).map(
-      (nodeId) => `${describeNode(view, nodeId)} leads slots, and this node cannot reach it`,
+      (nodeId) => `${describeNode(view, nodeId)} leads slots but is unreachable from this node`,
     );
   }
 
@@ -82,9 +83,9 @@ export class Readiness {
   /** What the node waits for before its slots matter; undefined: nothing. */
   private startupBlocker(view: TopologyView): string | undefined {
     const { stopping, nodeId } = this.deps;
-    if (stopping) return 'the node is stopping';
+    if (stopping) return 'the node is shutting down';
     if (nodeId === 0) return `not registered with a placement manager yet${this.placementErrorSuffix()}`;
-    if (view.isUnknown) return `no topology yet${this.placementErrorSuffix()}`;
+    if (view.isUnknown) return `no topology received yet${this.placementErrorSuffix()}`;
     if (userTables(view.topology.tables).length === 0)
       return `there is no table yet${this.notice && `: ${this.notice}`}`;
     return undefined;
@@ -159,9 +160,10 @@ export class Readiness {
       .filter((nodeId) => nodeId !== deps.nodeId && !deps.isReachable(nodeId))
       .sort((a, b) => a - b);
     const names = unreachable.map((nodeId) => describeNode(view, nodeId));
-    const reason = names.length === 0 ? '' : `; not reached: ${names.join(', ')}`;
-    const slots = leaderless.length === 0 ? 'no slot has a' : `${leaderless.length} slots have no`;
-    return `${slots} leader that this node knows${reason}`;
+    const reason = names.length === 0 ? '' : `; unreachable nodes: ${names.join(', ')}`;
+    const slots =
+      leaderless.length === 0 ? 'no slot has a' : `${plural(leaderless.length, 'slot has', 'slots have')} no`;
+    return `${slots} leader known to this node${reason}`;
   }
 
   /** What this node's slots wait for, also while others are served; empty: nothing. */

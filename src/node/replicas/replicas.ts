@@ -148,7 +148,7 @@ export class Replicas implements LocalSlots, ReplicaOwner {
     if (descriptor === undefined)
       return this.unidentified.add(
         replicaId,
-        recovered.corruptionReason ?? 'the record that created it is lost',
+        recovered.corruptionReason ?? "the replica's descriptor is missing from the binlog",
       );
     const corrupt = recovered.corruptionReason ?? this.deps.corruptionLog?.get(replicaId);
     if (corrupt !== undefined) return this.corrupt.add({ replicaId, descriptor, reason: corrupt });
@@ -260,7 +260,7 @@ export class Replicas implements LocalSlots, ReplicaOwner {
       const { voters: _voters, ...member } = slot.descriptor;
       // Checked again now: since then the replica may have learned of a later term, in which it counts.
       if (this.byGroup.get(member.groupId) !== slot || slot.status.term > term) return;
-      this.deps.env.log.info('replica removed by its group', member);
+      this.deps.env.log.info('destroying a replica that its group has removed', member);
       await this.removeAndDestroy(slot);
     });
   }
@@ -396,10 +396,14 @@ export class Replicas implements LocalSlots, ReplicaOwner {
 
   async create(descriptor: ReplicaDescriptor): Promise<void> {
     const { groupId, memberId } = descriptor;
-    invariant(this.mayCreate(groupId, memberId), 'a member is created beside another, or once more', {
-      groupId,
-      memberId,
-    });
+    invariant(
+      this.mayCreate(groupId, memberId),
+      'cannot create a member that existed before, or whose group already has a replica on this node',
+      {
+        groupId,
+        memberId,
+      },
+    );
     const replicaId = ++this.lastReplicaId;
     await this.deps.binlog.append([{ kind: 'birth', replicaId, descriptor: encodeDescriptor(descriptor) }]);
     await this.open(replicaId, descriptor, undefined, undefined);

@@ -53,7 +53,7 @@ export class UnidentifiedReplicas {
     if (reason === undefined) return lastReplicaId;
     if (view.epoch === 0)
       throw new Error(
-        `binlog: the replicas of this node are unknown, and there is no topology that names them: ${reason}`,
+        `binlog: cannot identify this node's replicas, and there is no stored topology that lists them: ${reason}`,
       );
     const presumed = [...this.findPresumedReplicas(view, nodeId, openReplicas)];
     requireNoSoleReplicas(presumed, view, nodeId, reason);
@@ -104,8 +104,8 @@ function requireNoSoleReplicas(
   const first = presumed.find(({ groupId }) => soleGroupIds.has(groupId));
   if (first === undefined) return;
   throw new Error(
-    `the binlog is damaged (${reason}), and slot ${first.slot} of table ${first.tableId} has its only copy here: ` +
-      'bring the file back, or give the node an empty data-dir and drop the table',
+    `the binlog is corrupt (${reason}), and this node has the only replica of slot ${first.slot} of table ${first.tableId}: ` +
+      'restore the file, or start the node with an empty data-dir and drop the table',
   );
 }
 

@@ -20,28 +20,30 @@ export const CROSS_SLOT = error("CROSSSLOT Keys in request don't hash to the sam
 export const NO_TABLE = error('ERR DB index is out of range');
 export const STARTING = {
   kind: 'error',
-  text: 'LOADING the node has not learned the cluster topology yet',
+  text: 'LOADING the node has not received the cluster topology yet',
 } as const;
 /** The password was not checked, so this is not WRONGPASS: a retry may succeed. */
-export const TOO_MANY_PASSWORD_CHECKS = error('TRYAGAIN too many password checks wait');
+export const TOO_MANY_PASSWORD_CHECKS = error('TRYAGAIN too many password checks are pending');
 export const NOT_SELECTED = error(
-  'ERR no database is selected, because the last SELECT failed: SELECT one before other commands',
+  'ERR no database is selected because the last SELECT failed; SELECT a database before sending other commands',
 );
 export const NO_TABLE_PERMISSION = error('NOPERM this user has no permissions to use this database');
 export const LOADING = { kind: 'error', text: 'LOADING Talus is loading the dataset in memory' } as const;
 const UNCERTAIN = error('UNCERTAIN the command may or may not have been executed', 'uncertain');
-export const TABLE_DROPPED = error('ERR the table of this connection was dropped: SELECT another');
+export const TABLE_DROPPED = error('ERR the selected table was dropped; SELECT another table');
 
 const REJECTIONS: Readonly<Record<(RouteOutcome & { kind: 'refused' })['reason'], Reply>> = {
   noLeader: error('CLUSTERDOWN Hash slot not served'),
   notLeader: error('CLUSTERDOWN Hash slot not served'),
-  busy: error('TRYAGAIN too many requests wait for this slot'),
-  timeout: error('TRYAGAIN the command waited too long and was not executed'),
+  busy: error('TRYAGAIN too many requests are pending for this slot'),
+  timeout: error('TRYAGAIN the command timed out and was not executed'),
   tooLarge: error('ERR the command is larger than proposal-bytes-max'),
   replyTooLarge: error('ERR the reply is larger than client-output-buffer-max'),
-  moved: error('TRYAGAIN the slot was split while the command was on its way: it was not executed'),
-  touched: error('TRYAGAIN a watched key was changed'),
-  diskFull: error('MISCONF the disk is nearly full: commands that may need more room are refused'),
+  moved: error(
+    'TRYAGAIN the slot was split or merged while the command was in flight; the command was not executed',
+  ),
+  touched: error('TRYAGAIN a watched key was modified'),
+  diskFull: error('MISCONF the disk is nearly full; commands that may need more space are rejected'),
 };
 
 export function outcomeToReply(outcome: RouteOutcome): Reply {

@@ -72,7 +72,7 @@ export class LargeReplies {
 
   private adjustHeldBytes(peer: NodeId, bytes: number): void {
     const held = (this.heldBytes.get(peer) ?? 0) + bytes;
-    invariant(held >= 0, 'more bytes of replies left than were held', { peer, held });
+    invariant(held >= 0, 'the byte count of pending replies is negative', { peer, held });
     if (held > 0) this.heldBytes.set(peer, held);
     else this.heldBytes.delete(peer);
   }

@@ -155,5 +155,5 @@ export class OutstandingRequests {
 }
 
 function throwTruncatedReply(): never {
-  throw new FormatError('a reply that ends too early');
+  throw new FormatError('truncated reply from a peer');
 }

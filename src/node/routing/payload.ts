@@ -81,7 +81,7 @@ function decodeDistTxn(encoded: readonly Argv[]): DistTxn {
 }
 
 function decodeWatchedKeys([token, ...keys]: Argv): WatchedKeys {
-  if (token === undefined) throw new FormatError('watched keys without a token');
+  if (token === undefined) throw new FormatError('watched keys have no token');
   return { token: token.toString('latin1'), keys };
 }
 
@@ -91,6 +91,7 @@ function toArg(value: number | string): Buffer {
 
 function parseNumber(arg: Buffer | undefined): number {
   const text = arg?.toString('latin1') ?? '';
-  if (!/^\d{1,16}$/.test(text)) throw new FormatError(`number ${JSON.stringify(text)} in a unit`);
+  if (!/^\d{1,16}$/.test(text))
+    throw new FormatError(`invalid number ${JSON.stringify(text)} in a cross-slot transaction`);
   return Number(text);
 }

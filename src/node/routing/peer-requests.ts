@@ -77,7 +77,11 @@ export class PeerRequests<Request extends SessionRequest> {
       // Move this peer behind those that had no turn.
       this.queues.delete(from);
       if (!queue.isEmpty) this.queues.set(from, queue);
-      else invariant(queue.bytes === 0, "a peer's empty queue counts bytes", { from, bytes: queue.bytes });
+      else
+        invariant(queue.bytes === 0, "a peer's request queue is empty but its byte count is not zero", {
+          from,
+          bytes: queue.bytes,
+        });
     }
     this.scheduleRun();
   }
@@ -118,7 +122,10 @@ class PeerQueue<Request extends SessionRequest> {
     this.bytes -= bytes;
     if (isWrite) return request;
     const remaining = (this.sessions.get(request.session) ?? 0) - 1;
-    invariant(remaining >= 0, 'a waiting request is not counted for its session', { left: remaining, bytes });
+    invariant(remaining >= 0, "a queued request is missing from its session's count", {
+      left: remaining,
+      bytes,
+    });
     if (remaining > 0) this.sessions.set(request.session, remaining);
     else this.sessions.delete(request.session);
     return request;

@@ -48,7 +48,7 @@ export function findNewRoute(
 ): NewRoute | undefined {
   if (retryAsDistTxn !== undefined)
     return { isDistTxn: true, send: (done) => void retryAsDistTxn().then(done) };
-  invariant(command !== undefined, 'a request that cannot follow its keys was rerouted');
+  invariant(command !== undefined, 'a request that does not support rerouting was rerouted');
   const planned = replan(router, command, hasPaused);
   return (
     planned && { isDistTxn: planned.plan === 'unit', send: (done) => sendReplanned(router, planned, done) }

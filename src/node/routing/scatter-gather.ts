@@ -162,10 +162,7 @@ export function gather(
   if (remaining === 0) return done(outcomes);
   parts.forEach((part, at) => {
     start(part, at, (outcome) => {
-      invariant(outcomes[at] === undefined, 'a part of a command was answered twice', {
-        at,
-        left: remaining,
-      });
+      invariant(outcomes[at] === undefined, 'a part of a command completed twice', { at, left: remaining });
       outcomes[at] = outcome;
       if (--remaining === 0) done(outcomes);
     });

@@ -291,7 +291,10 @@ export class SessionQueue {
   /** Ends an attempt: the request is answered, waits for a retry, or has moved. */
   onAttemptOutcome(request: QueuedRequest, outcome: ForwardOutcome): void {
     const { slotQueue, state, sequence } = request;
-    invariant(state === 'sent' && slotQueue !== undefined, 'an attempt ended twice', { state, sequence });
+    invariant(state === 'sent' && slotQueue !== undefined, 'a request attempt completed twice', {
+      state,
+      sequence,
+    });
     // News of a leader may wake this very lane. The request still counts as in flight then, so that no later one can overtake it.
     if (outcome.kind !== 'done') this.updateLeaderCache(request, outcome);
     slotQueue.inFlight--;
@@ -381,7 +384,7 @@ export class SessionQueue {
    * an older request is still queued for this group.
    */
   private rerouteMoved(slotQueue: SlotQueue): void {
-    invariant(slotQueue.requests[0]?.state !== 'retry', 'moved requests would pass a retry', {
+    invariant(slotQueue.requests[0]?.state !== 'retry', 'moved requests would overtake a retry', {
       groupId: slotQueue.groupId,
     });
     if (slotQueue.requests[0] !== undefined && !isBehindMoved(slotQueue, slotQueue.requests[0])) return;
@@ -459,14 +462,14 @@ export class SessionQueue {
   private releaseBarriers(arrival: number): void {
     const { barriers, replacementCount } = this;
     const pendingCount = --this.pendingCount;
-    invariant(pendingCount >= 0 && replacementCount >= 0, 'more answers than requests', {
+    invariant(pendingCount >= 0 && replacementCount >= 0, 'more requests completed than were submitted', {
       unanswered: pendingCount,
       standIns: replacementCount,
     });
     if (barriers.length === 0) return;
     for (const barrier of barriers) {
       if (arrival <= barrier.upTo) barrier.remaining--;
-      invariant(barrier.remaining >= 0, 'a barrier got more answers than it waits for', {
+      invariant(barrier.remaining >= 0, 'a barrier counted more completed requests than it was waiting for', {
         arrival,
         upTo: barrier.upTo,
       });
@@ -517,7 +520,7 @@ class QueuedRequest implements ForwardedRequest {
 
   transitionTo(next: RequestState): void {
     const { state, groupId, sequence } = this;
-    invariant(isValidTransition(next, state), 'a request changed its state out of turn', {
+    invariant(isValidTransition(next, state), 'invalid request state transition', {
       state,
       next,
       groupId,

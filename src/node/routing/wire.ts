@@ -177,7 +177,7 @@ export function decodeRequest(bytes: Buffer): WireRequest {
   const kind = REQUEST_KINDS[input.u8()];
   const requestId = input.varint();
   const groupId = input.varint();
-  if (kind === undefined) throw new FormatError('request kind');
+  if (kind === undefined) throw new FormatError('unknown request kind');
   if (kind !== 'execute') return decodeQuery(kind, requestId, groupId, input);
   const expectedTerm = input.varint();
   const remainingMs = input.varint();
@@ -317,14 +317,15 @@ export function decodeReplyMessage(bytes: Buffer): WireReply {
     case 'unknown':
       return { kind, requestId };
     default:
-      throw new FormatError('reply kind');
+      throw new FormatError('unknown reply kind');
   }
 }
 
 function openMessage(bytes: Buffer): ByteReader {
   const input = new ByteReader(bytes);
   const version = input.u8();
-  if (version !== VERSION) throw new FormatError(`forward version ${version}, known is ${VERSION}`);
+  if (version !== VERSION)
+    throw new FormatError(`unsupported forwarding protocol version ${version}; expected ${VERSION}`);
   return input;
 }
 

@@ -134,7 +134,7 @@ export class SplitMergeApplier {
       if (env.monotonicMs() < deadlineMs) continue;
       return this.replicas.quarantine(
         slot,
-        `it takes in group ${groupId}, of which this node does not have all`,
+        `cannot merge Raft group ${groupId} into this replica, because this node does not have all of that group's data`,
       );
     }
   }

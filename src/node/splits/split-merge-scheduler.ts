@@ -105,8 +105,8 @@ export class SplitMergeScheduler {
       const tookMs = Math.round(env.monotonicMs() - startMs);
       const fields = { kind, groupIds, tookMs };
       for (const slot of slots) this.running.delete(slot);
-      if (isDone()) return env.log.info('slots changed', fields);
-      env.log.info('slots not changed, tried again soon', fields);
+      if (isDone()) return env.log.info('slot split or merge completed', fields);
+      env.log.info('slot split or merge was aborted and will be retried', fields);
       for (const slot of slots) this.backOff(slot, BACKOFF_FACTOR * tookMs);
     });
   }

@@ -46,7 +46,7 @@ export function commandMetrics(registry: Registry, stats: () => CommandStats): v
     ...{
       name,
       type: 'histogram',
-      help: 'Time from a request to its answer, by command, except blocking commands such as BLPOP',
+      help: 'Latency from request to reply, by command; excludes blocking commands such as BLPOP',
     },
     get: () => {
       collectDeltas();
@@ -70,13 +70,21 @@ export function commandMetrics(registry: Registry, stats: () => CommandStats): v
       },
     });
   };
-  counter('talus_commands_total', 'Commands answered, by command', 'command', () =>
+  counter('talus_commands_total', 'Number of completed commands, by command', 'command', () =>
     [...times].map(([command, { calls }]) => [command, calls]),
   );
-  counter('talus_commands_failed_total', 'Those of them that were refused or failed', 'command', () =>
-    [...times].map(([command, { failed }]) => [command, failed]),
+  counter(
+    'talus_commands_failed_total',
+    'Number of commands that were rejected or failed, by command',
+    'command',
+    () => [...times].map(([command, { failed }]) => [command, failed]),
   );
-  counter('talus_errors_total', "Errors sent to clients, by the reply's first word", 'code', () => errors);
+  counter(
+    'talus_errors_total',
+    'Number of error replies sent to clients, by error code',
+    'code',
+    () => errors,
+  );
 }
 
 function addDelta(

@@ -26,7 +26,7 @@ export class ReadinessLog {
     const what = this.describeWait();
     if (what === this.lastLogged) return;
     this.lastLogged = what;
-    if (what === '') this.env.log.info('waits for nothing any more', {});
+    if (what === '') this.env.log.info('node is ready', {});
     else this.env.log.info('waiting', { what });
   }
 }

@@ -56,13 +56,15 @@ export class SpanExporter implements TraceSink {
     try {
       await this.post(this.settings.endpoint, encodeRequest(spans, this.settings.nodeName));
       if (this.isCollectorDown)
-        this.env.log.info('traces reach their collector again', { dropped: this.dropped });
+        this.env.log.info('trace collector is reachable again', { dropped: this.dropped });
       this.isCollectorDown = false;
       this.dropped = 0;
     } catch (error) {
       this.dropped += spans.length;
       if (!this.isCollectorDown)
-        this.env.log.warn('traces are dropped: no collector', { why: describeError(error) });
+        this.env.log.warn('cannot export to the trace collector; dropping spans', {
+          why: describeError(error),
+        });
       this.isCollectorDown = true;
     }
     this.isScheduled = false;
@@ -78,7 +80,7 @@ async function postJson(url: string, body: object): Promise<void> {
     signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS),
   });
   await response.arrayBuffer();
-  if (!response.ok) throw new Error(`it answers ${response.status}`);
+  if (!response.ok) throw new Error(`collector returned HTTP status ${response.status}`);
 }
 
 function describeError(error: unknown): string {

@@ -46,8 +46,8 @@ export const LAG_ENTRIES_MAX = 1000;
 
 export function planMembershipStep(group: GroupProgress): MembershipStep {
   const { configuration, desired } = group;
-  if (group.transferring) return waitStep('leadership is being handed over');
-  if (configuration.votersOutgoing.length > 0) return waitStep('a joint configuration is not left yet');
+  if (group.transferring) return waitStep('a leadership transfer is in progress');
+  if (configuration.votersOutgoing.length > 0) return waitStep('the group is still in a joint configuration');
   if (isAsDesired(configuration, desired)) return { kind: 'done' };
   const successor = group.mayTransfer ? chooseSuccessor(group) : undefined;
   if (successor !== undefined) return { kind: 'handOver', to: successor };
@@ -87,15 +87,15 @@ function planVoterChange(group: GroupProgress): MembershipStep {
   const { voters, learners: add } = configuration;
   const caughtUp = new Set(peers.filter((peer) => hasCaughtUp(peer, group)).map(({ id }) => id)).add(self);
   const behind = add.filter((member) => !caughtUp.has(member));
-  if (behind.length > 0) return waitStep(`members ${behind.map(formatMember)} have not caught up yet`);
+  if (behind.length > 0) return waitStep(`waiting for learners to catch up: ${behind.map(formatMember)}`);
   const remove = votersToRemove(group, caughtUp);
   const newVoters = [...voters.filter((member) => !remove.includes(member)), ...add];
   if (newVoters.length === 0)
-    return waitStep('the only voter is to be another member of the same node', true);
+    return waitStep('the only voter would have to be replaced by another member on the same node', true);
   const ready = newVoters.filter((member) => caughtUp.has(member));
   if (ready.length * 2 > newVoters.length) return changeStep({ add, remove });
   const missing = newVoters.filter((member) => !caughtUp.has(member)).map(formatMember);
-  return waitStep(`of the voters to be, ${missing} are away or far behind`, true);
+  return waitStep(`too many of the new voters are down or far behind: ${missing}`, true);
 }
 
 /** The undesired voters to remove now: all, unless some occupy the node of a desired member. Then only one of those, and any that lag. */

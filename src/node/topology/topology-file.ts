@@ -36,7 +36,7 @@ async function readChain(files: Files): Promise<{ topology: Topology; changes: n
     if (change === undefined) return { topology, changes };
     if (change.fromEpoch !== topology.epoch || !(change.epoch > topology.epoch))
       throw new Error(
-        `${path} is damaged (no change of that epoch): bring it back, or give the node an empty data-dir`,
+        `${path} is corrupt (it does not contain a change for that epoch): restore the file, or start the node with an empty data-dir`,
       );
     topology = applyTopologyChange(topology, change);
   }
@@ -67,7 +67,7 @@ export class TopologyFile {
     if (saved === undefined || saved === topology || changeBudgetBytes < FILE_BYTES_MIN)
       return this.saveFull(topology);
     // The next start would take a change that doesn't raise the epoch for damage.
-    invariant(topology.epoch > saved.epoch, 'a topology is saved after a newer one', {
+    invariant(topology.epoch > saved.epoch, 'a topology was saved after a newer one', {
       epoch: topology.epoch,
       saved: saved.epoch,
     });

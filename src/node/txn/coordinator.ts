@@ -72,7 +72,7 @@ const ATTEMPTS_BEFORE_WRITE_HOLD = 2;
 /** Pause before a run is repeated because slots have changed. */
 const RETRY_DELAY_MS = 5;
 const KEYS_KEEP_CHANGING = error('TRYAGAIN the keys that the command needs keep changing');
-const READ_LIMIT_EXCEEDED = error('ERR keys of several slots hold more than one command may see');
+const READ_LIMIT_EXCEEDED = error('ERR cross-slot transaction exceeds the 64 MiB read limit');
 
 export class TxnCoordinator {
   private readonly locks: LockSet;
@@ -176,14 +176,14 @@ export class TxnCoordinator {
     const writeSets = txns.writeSets();
     if (writeSets.size === 0) return this.finishReadOnly(done, txns);
     const { groups } = this.locks;
-    invariant(groups.includes(coordinator), 'a unit commits without a lock in its home', {
-      id,
-      home: coordinator,
-      groups,
-    });
+    invariant(
+      groups.includes(coordinator),
+      'a transaction is committing without a lock in its coordinator slot',
+      { id, home: coordinator, groups },
+    );
     const lost = [...writeSets.keys()].filter((groupId) => !groups.includes(groupId));
     // Effects go only to locked slots, so a change in any other would be lost while the rest commits.
-    invariant(lost.length === 0, 'a unit changed keys of slots that it has not locked', { id, lost });
+    invariant(lost.length === 0, 'a transaction modified keys in slots that it has not locked', { id, lost });
     const writeSetOf = (groupId: number): Buffer => writeSets.get(groupId) ?? EMPTY_WRITE_SET;
     const participants = groups
       .filter((groupId) => groupId !== coordinator)

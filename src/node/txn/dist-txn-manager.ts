@@ -300,7 +300,7 @@ export class DistTxnManager implements DistTxnDriver {
     const coordinator = slot.descriptor.groupId;
     const topology = node.topology();
     const isBatchable = txns.length === 1 || txns.every(({ distTxn }) => distTxn.watched.length === 0);
-    invariant(isBatchable, 'a unit with watched keys is in a batch', {
+    invariant(isBatchable, 'a transaction with watched keys was batched', {
       home: coordinator,
       units: txns.length,
     });

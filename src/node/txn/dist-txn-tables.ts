@@ -171,9 +171,11 @@ function splitChangesByGroup(
   }
   for (const change of generations) {
     const groupChanges = groups.get(groupIdAt(table, change.generation.home));
-    invariant(groupChanges !== undefined, 'a unit changed pages of a key that lies elsewhere', {
-      ...change.generation,
-    });
+    invariant(
+      groupChanges !== undefined,
+      'a transaction modified pages in a slot in which it modified no key',
+      { ...change.generation },
+    );
     groupChanges.generations.push(change);
   }
   return groups;

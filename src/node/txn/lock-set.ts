@@ -50,7 +50,7 @@ export class LockSet {
 
   /** Takes all wanted locks, waiting where necessary. The unit must hold none yet. */
   async acquireAll(wanted: LocksByGroup): Promise<Failure | undefined> {
-    invariant(this.lockedGroups.size === 0, 'a unit that has locks begins to lock', {
+    invariant(this.lockedGroups.size === 0, 'a transaction started locking while it already held locks', {
       unit: this.txnId,
       groups: this.groups,
     });
@@ -67,7 +67,7 @@ export class LockSet {
       const held = this.groups;
       invariant(
         held.every((id) => id < groupId),
-        'a unit would wait while it has a lock in a later group',
+        'a transaction would wait while holding a lock in a group with a higher id',
         { unit: this.txnId, groupId, held },
       );
       const failure = await this.lock(groupId, lock, true);

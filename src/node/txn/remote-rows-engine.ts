@@ -92,11 +92,11 @@ export class RemoteRowsEngine implements Engine {
   }
 
   write(): Promise<void> {
-    throw new Error("a unit's state is never written");
+    throw new Error('the engine of a cross-slot transaction is read-only');
   }
 
   iterate(): EngineIterator {
-    throw new Error("a unit's state is never walked over");
+    throw new Error('the engine of a cross-slot transaction does not support iteration');
   }
 
   async close(): Promise<void> {}

@@ -26,7 +26,7 @@ import { WriteTxn } from '../../slot/state/write-txn.js';
 const NO_ENTRY = 0;
 /** The error of a command that can't run on parts of several slots, because it needs all of the table. */
 export const NEEDS_WHOLE_TABLE =
-  'ERR the command looks at the whole database, and keys of several slots are in use';
+  'ERR the command needs the whole database and cannot run in a cross-slot transaction';
 
 /** A walk that returns no keys, only the number of all keys. */
 export const COUNT_SCAN: ScanRange = { from: 0, count: 0 };

@@ -27,8 +27,8 @@ export function divergenceRisks(
 export function describeMismatch(nodes: State['nodes'], { hasMajority, nodeIds }: Mismatch): string {
   const names = nodeNames(nodes, nodeIds);
   return hasMajority
-    ? `the data on ${names} differed from the majority's, and was quarantined to be rebuilt`
-    : `the replicas on ${names} differ and no majority agrees, so nothing is repaired: see "Replicas have diverged" in docs/operations.md`;
+    ? `the data on ${names} differed from the majority of replicas, so it was quarantined and will be rebuilt`
+    : `the replicas on ${names} differ and no majority agrees, so they cannot be repaired automatically; see "Replicas have diverged" in docs/operations.md`;
 }
 
 export function nodeNames(nodes: State['nodes'], nodeIds: readonly number[]): string {

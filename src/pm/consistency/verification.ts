@@ -58,7 +58,7 @@ export class Verification {
     if (clusterFeatureLevel(deps.state()) < CONSISTENCY_CHECK_LEVEL)
       throw new PmError(
         'FAILED_PRECONDITION',
-        'some nodes cannot compare replicas yet: upgrade all nodes first',
+        'some nodes run a version that does not support consistency checks; upgrade all nodes first',
       );
     const timer = every(deps.env, REPORT_INTERVAL_MS, () => this.report(false));
     try {
@@ -93,7 +93,7 @@ export class Verification {
   private remaining(): readonly Target[] {
     const { tables, tableName } = this;
     if (tables.length === 0 && tableName !== '')
-      throw new PmError('NOT_FOUND', `there is no table ${JSON.stringify(tableName)}`);
+      throw new PmError('NOT_FOUND', `table ${JSON.stringify(tableName)} does not exist`);
     return tables
       .flatMap((table) =>
         table.groups.map(({ groupId }, slot) => ({
@@ -161,7 +161,7 @@ export class Verification {
   private noteUnchecked(location: SlotLocation, { isDone, checkedNodeIds, mismatch }: Pass): void {
     const desired = desiredNodeIds(location.group);
     if (!isDone) {
-      const text = `the check made no progress for ${STALLED_MS_MAX / 1000} s: the slot has no leader, or PM cannot reach it`;
+      const text = `the check made no progress for ${STALLED_MS_MAX / 1000} s; the slot has no leader, or PM cannot reach the leader`;
       return this.addProblem(location, 'unchecked', desired, text);
     }
     const missing = desired.filter((id) => !checkedNodeIds.includes(id) && !mismatch?.nodeIds.includes(id));
@@ -171,7 +171,7 @@ export class Verification {
         location,
         'unchecked',
         missing,
-        `the replica on ${names} was not compared: it is down, lags, or is being rebuilt`,
+        `not checked on ${names}: the replica is down, lagging or being rebuilt`,
       );
   }
 

@@ -57,7 +57,7 @@ async function verify({ env, security, manager }: VerifyCallDeps, call: Call): P
 
 async function relay({ service, security }: VerifyCallDeps, call: Call, leader: string): Promise<void> {
   // Two PMs that each take the other for the leader must not pass the call back and forth.
-  if (call.request.relayed) throw new PmError('UNAVAILABLE', 'the leading PM is changing: try again');
+  if (call.request.relayed) throw new PmError('UNAVAILABLE', 'PM leadership is changing; try again');
   const client = new GrpcClient(service, leader, security);
   try {
     for await (const progress of client.stream<VerifyResponse>('Verify', {

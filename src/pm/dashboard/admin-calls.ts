@@ -58,8 +58,7 @@ export class AdminCalls {
 
   /** Rejects with an HttpError. */
   runAction(method: string, request: object, metadata: Metadata): Promise<object> {
-    if (!ALLOWED_ACTIONS.includes(method))
-      return Promise.reject(new HttpError(404, 'there is no such action'));
+    if (!ALLOWED_ACTIONS.includes(method)) return Promise.reject(new HttpError(404, 'unknown action'));
     return this.call(method, request, metadata);
   }
 
@@ -80,7 +79,7 @@ export class AdminCalls {
     try {
       return requestDeserialize(requestSerialize(request)) as object;
     } catch (error) {
-      throw new HttpError(400, `the request is malformed: ${(error as Error).message}`);
+      throw new HttpError(400, `malformed request: ${(error as Error).message}`);
     }
   }
 }

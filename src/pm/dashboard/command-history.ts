@@ -39,7 +39,7 @@ export class CommandHistory {
 
   add(nowMs: number, { commands, errors }: Pick<Activity, 'commands' | 'errors'>): void {
     const bucket = this.bucketFor(Math.floor(nowMs / MINUTE_MS));
-    for (const command of commands) count(bucket, command);
+    for (const command of commands) recordCommand(bucket, command);
     for (const error of errors) {
       const code = nameOrOverflow(bucket.errors, error.code, CODES_MAX);
       bucket.errors.set(code, (bucket.errors.get(code) ?? 0) + error.count);
@@ -75,7 +75,7 @@ export class CommandHistory {
   }
 }
 
-function count({ commands }: MinuteBucket, command: CommandActivity): void {
+function recordCommand({ commands }: MinuteBucket, command: CommandActivity): void {
   const stats = getOrCreateStats(commands, nameOrOverflow(commands, command.name, COMMANDS_MAX));
   stats.calls += command.calls;
   stats.failed += command.failed;

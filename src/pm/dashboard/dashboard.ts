@@ -74,7 +74,7 @@ export class Dashboard {
   localView(name: string, query: string): string {
     const leader = this.options.leadership.otherLeader;
     if (leader !== undefined)
-      throw new PmError('UNAVAILABLE', `this PM does not lead, ${leader} does`, leader);
+      throw new PmError('UNAVAILABLE', `this PM is not the leader; the leader is ${leader}`, leader);
     const key = JSON.stringify([name, query]);
     const nowMs = this.options.env.monotonicMs();
     const cached = this.cache.get(key);
@@ -102,7 +102,7 @@ export class Dashboard {
         readValue,
         metadata,
       );
-    if (!name.startsWith('do/')) throw new HttpError(404, 'there is no such call');
+    if (!name.startsWith('do/')) throw new HttpError(404, 'unknown API endpoint');
     const response = await this.options.admin.runAction(name.slice('do/'.length), request, metadata);
     // The next overview must show what was just done.
     this.cache.clear();
@@ -127,7 +127,7 @@ export class Dashboard {
       case 'commands':
         return buildCommandsView(manager, this.history, now, Math.max(1, intParam('minutes', 60)));
       default:
-        throw new PmError('NOT_FOUND', 'there is no such view');
+        throw new PmError('NOT_FOUND', 'unknown view');
     }
   }
 
@@ -145,7 +145,7 @@ export class Dashboard {
   ): Promise<Page> {
     const listed = await this.options.admin.call('ListNodes', {}, metadata);
     const node = (listed as { readonly nodes: readonly AdminNode[] }).nodes.find(({ alive }) => alive);
-    if (node === undefined) throw new HttpError(503, 'no node is up');
+    if (node === undefined) throw new HttpError(503, 'no live node is available');
     try {
       return await read(node, request);
     } catch (error) {
@@ -162,6 +162,6 @@ function requireStringFields<Request extends DataAccess>(
 ): Request {
   const values = body as Readonly<Record<string, unknown>>;
   const missing = ['table', 'user', 'password', ...fields].find((field) => typeof values[field] !== 'string');
-  if (missing !== undefined) throw new HttpError(400, `${missing}: expected text`);
+  if (missing !== undefined) throw new HttpError(400, `${missing}: expected a string`);
   return body as Request;
 }

@@ -15,7 +15,7 @@ import type { CommandsView, HeatView, ReplicaRow, SlotRow, SlotsView } from './w
 
 function requireTable(manager: Manager, name: string) {
   const table = findTable(manager.state(), name);
-  if (table === undefined) throw new PmError('NOT_FOUND', `there is no table ${JSON.stringify(name)}`);
+  if (table === undefined) throw new PmError('NOT_FOUND', `table ${JSON.stringify(name)} does not exist`);
   return table;
 }
 

@@ -79,7 +79,7 @@ export class DashboardHttp {
     if (!isGet && name === 'logout')
       return { ...json({}), headers: { 'set-cookie': this.sessions.logOut(request) } };
     const session = this.sessions.find(request);
-    if (session === undefined) throw new HttpError(401, 'log in with the cluster token first');
+    if (session === undefined) throw new HttpError(401, 'not logged in: log in with the cluster token');
     if (isGet)
       return { status: 200, type: 'application/json', body: await this.dashboard.view(name, query, session) };
     return json(await this.dashboard.handlePost(name, await readJsonBody(request), session));
@@ -87,13 +87,13 @@ export class DashboardHttp {
 
   private logIn(head: IncomingMessage, request: { readonly clusterToken?: unknown }): HttpResponse {
     const cookie = this.sessions.logIn(head, String(request.clusterToken ?? ''));
-    if (cookie === undefined) throw new HttpError(401, 'this is not the cluster token');
+    if (cookie === undefined) throw new HttpError(401, 'invalid cluster token');
     return { ...json({}), headers: { 'set-cookie': cookie } };
   }
 
   private serveFile(name: string): HttpResponse {
     const type = Object.hasOwn(CONTENT_TYPES, name) ? CONTENT_TYPES[name] : undefined;
-    if (type === undefined) throw new HttpError(404, 'there is no such file');
+    if (type === undefined) throw new HttpError(404, 'file not found');
     let body = this.files.get(name);
     if (body === undefined) {
       body = readFileSync(join(packageRoot(), 'dist', 'board', name));
@@ -106,8 +106,10 @@ export class DashboardHttp {
     if (error instanceof HttpError) return json({ error: error.message }, error.status);
     if (error instanceof PmError)
       return json({ error: error.message }, error.code === 'NOT_FOUND' ? 404 : 503);
-    this.env.log.error('the board failed', { why: error instanceof Error ? error.stack : String(error) });
-    return json({ error: 'internal error, see the log of PM' }, 500);
+    this.env.log.error('dashboard request failed', {
+      why: error instanceof Error ? error.stack : String(error),
+    });
+    return json({ error: 'internal error; see the PM log' }, 500);
   }
 }
 
@@ -138,6 +140,6 @@ async function readJsonBody(request: IncomingMessage): Promise<object> {
   const isTooLarge = bytes > BODY_BYTES_MAX;
   throw new HttpError(
     isTooLarge ? 413 : 400,
-    `the request is ${isTooLarge ? 'too large' : 'no JSON object'}`,
+    `the request body is ${isTooLarge ? 'too large' : 'not a JSON object'}`,
   );
 }

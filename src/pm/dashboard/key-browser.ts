@@ -56,7 +56,7 @@ export function readValue(node: DataNode, request: ValueRequest): Promise<ValueP
     const type = String(await client.send('TYPE', key));
     const ttlMs = Number(await client.send('PTTL', key));
     const read = READERS[type];
-    if (type === 'none') throw new RespError('there is no such key any more');
+    if (type === 'none') throw new RespError('the key no longer exists');
     if (read === undefined) return { type, ttlMs, size: 0, rows: [], cursor: '' };
     return { type, ttlMs, ...(await read(client, key, request.cursor)) };
   });
@@ -178,7 +178,8 @@ async function scan(
 }
 
 function parseOffset(cursor: string): number {
-  if (!/^\d{1,15}$/.test(cursor)) throw new RespError('cursor: expected what the last page gave');
+  if (!/^\d{1,15}$/.test(cursor))
+    throw new RespError('invalid cursor: use the cursor returned with the previous page');
   return Number(cursor);
 }
 

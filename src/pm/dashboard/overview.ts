@@ -8,6 +8,7 @@ import { userTables } from '../../cluster/manager-table.js';
 import type { NodeInfo, TableInfo } from '../../cluster/topology.js';
 import type { AdminNode } from '../../rpc/admin/admin-wire.js';
 import { hostPort } from '../../rpc/security/credentials.js';
+import { plural } from '../../util/plural.js';
 import { HealthView } from '../health/health-view.js';
 import { missingReplicas } from '../health/risks.js';
 import type { Manager } from '../manager.js';
@@ -79,16 +80,16 @@ function lowDiskRisks(
     const process = reports.get(nodeId)?.process;
     if (process?.diskLow !== true) return [];
     const free = `${Math.round(process.diskFreeBytes / 2 ** 20)} MiB free`;
-    const text = `${name} (${nodeId}): its disk is nearly full, ${free}; writes are refused once a majority's are`;
+    const text = `${name} (${nodeId}): disk is nearly full, ${free}; writes are rejected once this affects a majority of a slot's replicas`;
     return [{ kind: 'disk-low', text }];
   });
 }
 
 /** Errors that are the cluster's fault and no client's. */
 const CLUSTER_ERRORS: Readonly<Record<string, string>> = {
-  CLUSTERDOWN: 'commands were refused, because their slot had no leader',
-  MISCONF: 'writes were refused, because disks are nearly full',
-  UNCERTAIN: 'commands may or may not have been executed',
+  CLUSTERDOWN: 'rejected because the slot had no leader',
+  MISCONF: 'rejected because disks are nearly full',
+  UNCERTAIN: 'may or may not have been executed',
 };
 /** Minutes that are counted, with the present one, which may just have begun. */
 const ERROR_WINDOW_MINUTES = 2;
@@ -99,7 +100,12 @@ function clusterErrorRisks(history: ActivityHistory, { monotonicMs }: ClockReadi
     const description = CLUSTER_ERRORS[code];
     return description === undefined
       ? []
-      : [{ kind: 'errors', text: `in the last minutes ${count} ${description} (${code})` }];
+      : [
+          {
+            kind: 'errors',
+            text: `${plural(count, 'command')} ${description} (${code}) in the last ${ERROR_WINDOW_MINUTES} minutes`,
+          },
+        ];
   });
 }
 

@@ -26,12 +26,14 @@ export class RespClient {
 
   private constructor(private readonly socket: Socket) {
     socket.setNoDelay(true);
-    socket.setTimeout(IDLE_TIMEOUT_MS, () => this.close(new RespError('the node does not answer')));
+    socket.setTimeout(IDLE_TIMEOUT_MS, () => this.close(new RespError('timed out waiting for the node')));
     socket.on('data', (chunk: Buffer) => this.onData(chunk));
-    socket.on('error', (error) => this.close(new RespError(`the node can't be asked: ${error.message}`)));
+    socket.on('error', (error) => this.close(new RespError(`cannot reach the node: ${error.message}`)));
     socket.on('close', () =>
       this.close(
-        new RespError('the node closed the connection (where clients speak TLS, the board can show no keys)'),
+        new RespError(
+          'the node closed the connection (the dashboard cannot browse keys if clients must use TLS)',
+        ),
       ),
     );
   }
@@ -74,8 +76,8 @@ export class RespClient {
       }
     } catch (error) {
       if (!(error instanceof FormatError)) throw error;
-      const problem = `more than ${REPLY_BYTES_MAX / 2 ** 20} MiB, or nothing that a node says`;
-      this.close(new RespError(`this page is not shown: ${problem} (${error.message})`));
+      const problem = `the reply is larger than ${REPLY_BYTES_MAX / 2 ** 20} MiB or is not valid RESP`;
+      this.close(new RespError(`cannot display this page: ${problem} (${error.message})`));
     }
   }
 

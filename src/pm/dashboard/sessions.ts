@@ -41,7 +41,7 @@ export const TOKEN_HEADER = 'x-talus-board';
 const SESSIONS_MAX = 1000;
 const IDLE_MS_MAX = 12 * 3_600_000;
 const NO_TOKEN_MESSAGE =
-  'the board needs cluster-token-file: this PM knows its clients by certificates only, which a browser does not show here';
+  'the dashboard requires cluster-token-file: this PM authenticates clients only by certificate, and the dashboard does not support client certificates';
 
 export class Sessions {
   /** Sorted by their last use, the latest last. */
@@ -58,13 +58,12 @@ export class Sessions {
     const host = getHeader(head, 'host') ?? '';
     const name = host.replace(/:\d*$/, '');
     if (!this.options.needsLogin && !isLoopback(name))
-      return `the board is open to this machine only, and answers to localhost, not to ${JSON.stringify(name)}`;
+      return `the dashboard accepts only local requests: use localhost instead of ${JSON.stringify(name)}`;
     if (head.method === 'GET' || head.method === 'HEAD') return undefined;
     const origin = getHeader(head, 'origin');
-    if (origin !== `http://${host}` && origin !== `https://${host}`)
-      return 'the request comes from another site';
+    if (origin !== `http://${host}` && origin !== `https://${host}`) return 'cross-origin request rejected';
     const { token } = this.find(head) ?? this.anonymous;
-    return getHeader(head, TOKEN_HEADER) === token ? undefined : 'the page is out of date: load it again';
+    return getHeader(head, TOKEN_HEADER) === token ? undefined : 'invalid CSRF token: reload the page';
   }
 
   /** The request's session; undefined if the user has to log in first. */

@@ -48,7 +48,7 @@ export function networkRisks(nodes: readonly NodeInfo[], view: HealthView): read
   );
   const disconnected = nodes.filter(({ nodeId }) => view.isDisconnected(nodeId));
   if (disconnected.length === 0) return risks;
-  const text = `${formatList(disconnected.map(label))}: running, but without a session with the placement manager; check the network path to its port`;
+  const text = `${formatList(disconnected.map(label))}: running, but not connected to the placement manager (PM); check network access to PM's port`;
   return [...risks, { kind: 'disconnected', text }];
 }
 
@@ -70,7 +70,7 @@ function groupBySources(links: readonly FailedLink[]): { sources: NodeInfo[]; ta
 
 function describe(kind: FailedLink['kind'], sources: NodeInfo[], targets: NodeInfo[]): string {
   const from = formatList(sources.map(label));
-  if (kind === 'silent') return `no heartbeats from ${formatList(targets.map(label))} arrive at ${from}`;
+  if (kind === 'silent') return `heartbeats from ${formatList(targets.map(label))} are not reaching ${from}`;
   const addresses = targets.map((node) => {
     const port = kind === 'peer-port' ? node.peerPort : (node.managerPort ?? 0);
     return `${label(node)} at ${hostPort(node.host, port)}`;

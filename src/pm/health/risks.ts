@@ -6,6 +6,7 @@
 import { desiredMembers, hasMember } from '../../cluster/group-members.js';
 import { userTables } from '../../cluster/manager-table.js';
 import type { GroupInfo, GroupMember, NodeInfo, TableInfo } from '../../cluster/topology.js';
+import { plural } from '../../util/plural.js';
 import type { State } from '../model.js';
 import { quorumStatus, type ReplicasView, survivingReplicas } from '../replicas/quorum.js';
 import { recoveryAdvice } from '../replicas/recovery-advice.js';
@@ -35,10 +36,10 @@ export interface Risk {
 /** Why a desired copy isn't there. */
 type MissingReason =
   | 'is down'
-  | 'has a damaged copy'
+  | 'has a corrupt replica'
   | 'is unreachable from the leader'
   | 'gets its copy'
-  | 'lags behind the leader';
+  | 'is lagging behind the leader';
 
 /** The nodes' reports. Without the observations of a HealthView, every replica on a live node counts as reachable and caught up. */
 type RiskView = ReplicasView & Partial<Pick<HealthView, 'arePartitioned' | 'lagMs'>>;
@@ -81,13 +82,13 @@ function checkReplica(
   const { nodeId } = member;
   if (!view.isAlive(nodeId)) return [{ nodeId, missingReason: 'is down' }];
   if (view.getCorruption(nodeId, groupId) !== undefined)
-    return [{ nodeId, missingReason: 'has a damaged copy' }];
+    return [{ nodeId, missingReason: 'has a corrupt replica' }];
   const leader = view.leaderOf(groupId);
   if (leader === undefined || voters === undefined) return [];
   if (view.arePartitioned?.(leader.nodeId, nodeId))
     return [{ nodeId, missingReason: 'is unreachable from the leader' }];
   if (!hasMember(voters, member)) return [{ nodeId, missingReason: 'gets its copy' }];
-  return view.lagMs?.(groupId, nodeId) ? [{ nodeId, missingReason: 'lags behind the leader' }] : [];
+  return view.lagMs?.(groupId, nodeId) ? [{ nodeId, missingReason: 'is lagging behind the leader' }] : [];
 }
 
 export function replicationRisks(state: State, view: RiskView): readonly Risk[] {
@@ -101,12 +102,15 @@ function tooFewMachinesRisks({ tables, nodes }: State, view: Pick<ReplicasView, 
   const downNodes = nodes
     .filter(({ nodeId }) => !view.isAlive(nodeId))
     .map(({ nodeId }) => nodeLabel(nodes, nodeId));
-  const help = downNodes.length === 0 ? 'add machines' : `start ${downNodes.join(', ')}, or add machines`;
+  const help =
+    downNodes.length === 0
+      ? 'add nodes on more machines'
+      : `start ${downNodes.join(', ')}, or add nodes on more machines`;
   return userTables(tables)
     .filter((table) => targetReplicaCount(table) > table.replicas)
     .map((table) => {
-      const total = `${table.replicas} of ${targetReplicaCount(table)} copies`;
-      return { kind: 'few-machines', text: `table ${table.name}: ${total}: ${help}` };
+      const total = `${table.replicas} of ${targetReplicaCount(table)} requested replicas`;
+      return { kind: 'few-machines', text: `table ${table.name} has only ${total}; ${help}` };
     });
 }
 
@@ -124,7 +128,7 @@ export function expiringCertificateRisks(
     const expiresAtMs = view.certificateEndsMs(nodeId) ?? Number.POSITIVE_INFINITY;
     const days = Math.max(0, Math.floor((expiresAtMs - nowMs) / DAY_MS));
     if (days >= CERTIFICATE_DAYS) return [];
-    const text = `the certificate of ${nodeLabel(nodes, nodeId)} ends in ${days} days: put a new one into its tls-cert-file`;
+    const text = `the TLS certificate of ${nodeLabel(nodes, nodeId)} expires in ${plural(days, 'day')}; replace the certificate in that node's tls-cert-file`;
     return [{ kind: 'certificate', text } as const];
   });
 }
@@ -179,36 +183,39 @@ function diagnoseSlot(table: TableInfo, group: GroupInfo, view: RiskView): SlotP
 function describeProblem(nodes: readonly NodeInfo[], recovery: string, problem: SlotProblem): Risk {
   const { hasLeader, hasMajority, available, total, missing, isRecoverable } = problem;
   const reason = missing
-    .map((replica) => `${nodeLabel(nodes, replica.nodeId)} ${replica.missingReason}`)
+    .map(
+      (replica) =>
+        `${nodeLabel(nodes, replica.nodeId)} ${replica.missingReason === 'gets its copy' ? 'is still receiving its replica' : replica.missingReason}`,
+    )
     .join(', ');
   if (hasLeader) {
     const isGrowing =
       missing.length === 0 || missing.some(({ missingReason }) => missingReason === 'gets its copy');
     const isOneFailureFromOutage = !isGrowing && (available - 1) * 2 <= total;
     const consequence = !hasMajority
-      ? '; that is no majority'
+      ? '; the healthy replicas do not form a quorum'
       : isOneFailureFromOutage
-        ? '; the next loss stops them'
+        ? '; one more failure will cause a loss of quorum'
         : '';
     return {
       kind: 'few-copies',
-      text: `${available} of ${total} copies, ${reason || 'add machines'}${consequence}`,
+      text: `${available} of ${plural(total, 'replica')} healthy: ${reason || 'add nodes on more machines'}${consequence}`,
     };
   }
   if (problem.isPartitioned)
     return {
       kind: 'no-leader',
-      text: `no leader, its replicas cannot reach each other${reason && `; ${reason}`}`,
+      text: `no leader, because the replicas cannot reach each other${reason && `; ${reason}`}`,
     };
   if (hasMajority)
     return {
       kind: 'no-leader',
-      text: `no leader, the ${available} copies there are elect one${reason && `; ${reason}`}`,
+      text: `no leader, election in progress with ${plural(available, 'available replica')}${reason && `; ${reason}`}`,
     };
-  const help = isRecoverable ? `: start them again, or if they are lost for good: ${recovery}` : '';
+  const help = isRecoverable ? `. Restart the failed nodes; if they are permanently lost, ${recovery}` : '';
   return {
     kind: 'no-leader',
-    text: `no leader, ${available} of ${total} copies are no majority, ${reason}${help}`,
+    text: `no leader, quorum lost (${available} of ${plural(total, 'replica')} available): ${reason}${help}`,
   };
 }
 

@@ -7,6 +7,7 @@
  * on its nodes does. An operator's request progresses when the work on its slots does.
  */
 import { maxOf } from '../../util/lists.js';
+import { plural } from '../../util/plural.js';
 import { allGroups, type State } from '../model.js';
 import { isRunning, isSplitOrMergeOperation, type Operation } from '../operations/operation.js';
 import { operationView } from '../operations/views.js';
@@ -54,7 +55,10 @@ export class StalledOperations {
       .map(
         ({ description, forMs }) => `${description} has made no progress for ${Math.floor(forMs / 1000)} s`,
       );
-    if (this.count > LISTED_MAX) texts.push(`${this.count - LISTED_MAX} more operations make no progress`);
+    if (this.count > LISTED_MAX)
+      texts.push(
+        `${plural(this.count - LISTED_MAX, 'more operation is', 'more operations are')} making no progress`,
+      );
     return texts.map((text) => ({ kind: 'stalled', text }));
   }
 

@@ -37,7 +37,7 @@ export interface MigrationReport extends MigrationOutcome {
 /** What a dry run sees of a store that doesn't exist yet. */
 const EMPTY_STORE: DestinationPm['store'] = {
   list: async () => ({ revision: 0, records: [] }),
-  txn: () => Promise.reject(new StoreError('a dry run writes nothing', true)),
+  txn: () => Promise.reject(new StoreError('cannot write to the store during a dry run', true)),
 };
 
 /** Moves the metadata into the nodes. `old` says how to reach the present manager. */
@@ -53,7 +53,7 @@ export function moveIntoNodes(source: AdminClientOptions, dryRun: boolean): Prom
     } catch (error) {
       const ports = `${peerAddress(node)} and ${managerAddress(node)}`;
       throw new Error(
-        `nothing was changed: the command must reach ${node.name} at ${ports}: ${grpcErrorMessage(error)}`,
+        `nothing was changed: this command must be able to reach ${node.name} at ${ports}: ${grpcErrorMessage(error)}`,
       );
     }
   };
@@ -125,7 +125,7 @@ function requireWritable(dataDir: string): void {
     // The slash makes the check fail for a file.
     accessSync(`${nearest}/`, constants.W_OK);
   } catch (error) {
-    throw new Error(`data-dir ${dataDir} cannot be written: ${(error as NodeJS.ErrnoException).code}`);
+    throw new Error(`data-dir ${dataDir} is not writable: ${(error as NodeJS.ErrnoException).code}`);
   }
 }
 
@@ -149,7 +149,7 @@ export function differences(before: Settings, after: ReadonlyMap<string, Setting
     const values = [...new Set(others.map(([, settings]) => settings[key]))];
     return values.map((other) => {
       const names = others.filter(([, settings]) => settings[key] === other).map(([name]) => name);
-      return `${key}: ${display(value)} until now, ${display(other)} on ${names.sort().join(', ')}`;
+      return `${key}: ${display(value)} on the old PM, ${display(other)} on ${names.sort().join(', ')}`;
     });
   });
 }

@@ -33,7 +33,9 @@ export function reservedState(clusterId: string, id: string): State {
 /** The new home's first state: the old home's last one without its mark, under the next epoch. */
 export function migratedState(sourceState: State): State {
   const { move, ...cluster } = sourceState.cluster;
-  invariant(move?.kind === 'left', 'metadata arrives that has not left its home', { epoch: cluster.epoch });
+  invariant(move?.kind === 'left', 'migrated metadata must come from a finalized source store', {
+    epoch: cluster.epoch,
+  });
   return { ...sourceState, cluster: { ...cluster, epoch: cluster.epoch + 1, commitId: `after-${move.id}` } };
 }
 
@@ -61,10 +63,10 @@ export function rejectIfStoreInUse(
   if (move === undefined ? existing.nodes.length + existing.tables.length === 0 : isSameCluster) return;
   const occupant = isSameCluster
     ? "an older copy of this cluster's metadata"
-    : `metadata of cluster ${clusterId}`;
+    : `the metadata of cluster ${clusterId}`;
   throw new PmError(
     'FAILED_PRECONDITION',
-    `nothing was changed: ${description} has ${occupant}: name an empty data-dir, or another prefix in etcd`,
+    `nothing was changed: the destination (${description}) already contains ${occupant}; specify an empty data-dir or a different etcd prefix`,
   );
 }
 
@@ -83,9 +85,12 @@ export async function fillDestination(store: Store, sourceState: State): Promise
   const { state, records, unchangedCompare } = await readStore(store);
   if (isSuccessor(state, migrated)) return;
   if (reservationId(state, sourceState) !== sourceState.cluster.move?.id)
-    throw new PmError('UNAVAILABLE', 'the new home does not wait for this metadata');
+    throw new PmError('UNAVAILABLE', 'the destination store is not reserved for this metadata migration');
   const [cluster, ...otherWrites] = encodeState(migrated);
-  invariant(cluster?.key === CLUSTER_KEY, 'the record that makes a home live is not written last');
+  invariant(
+    cluster?.key === CLUSTER_KEY,
+    'the cluster record must be the first encoded record, so that it can be written last',
+  );
   const existing = new Map(records.map(({ key, value }) => [key, value]));
   for (const write of otherWrites) {
     const isUpToDate =
@@ -101,5 +106,6 @@ export async function fillDestination(store: Store, sourceState: State): Promise
 
 async function writeIf(store: Store, unchangedCompare: StoreCompare, write: StoreWrite): Promise<void> {
   const { kind } = await store.txn([unchangedCompare], [write]);
-  if (kind === 'conflict') throw new PmError('UNAVAILABLE', 'another process has written to the new home');
+  if (kind === 'conflict')
+    throw new PmError('UNAVAILABLE', 'another process has written to the destination store');
 }

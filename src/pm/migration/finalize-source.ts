@@ -37,17 +37,21 @@ export function finalizeSourceForNodes(state: State, view: PlacementView): Chang
     ...outdatedNodeProblems(state),
     ...describeNodeProblem(
       state.nodes.filter(({ managerPort }) => managerPort === undefined),
-      'without manager: true',
-      "add it to each one's configuration and restart them one by one; where a PM or another node on the machine has port 9300 or 9301, add a manager-port, too",
+      'do not have manager: true',
+      "add it to each node's configuration and restart the nodes one at a time (also set manager-port if a PM or another node on the same machine uses port 9300 or 9301)",
     ),
     ...describeNodeProblem(
       state.nodes.filter(({ nodeId }) => !view.isAlive(nodeId)),
-      'down',
+      'are down',
       'start them, or replace and remove them (talus node --help)',
     ),
   ]);
   const { nodes, replicaCount } = placementCandidates(MANAGER_TABLE_REPLICAS, state, view);
-  if (replicaCount < 1) throw new PmError('FAILED_PRECONDITION', 'nothing was changed: no node takes copies');
+  if (replicaCount < 1)
+    throw new PmError(
+      'FAILED_PRECONDITION',
+      'nothing was changed: no node is available to hold the metadata replicas',
+    );
   const table = {
     ...({
       tableId: nextUserTableId(state),
@@ -61,9 +65,13 @@ export function finalizeSourceForNodes(state: State, view: PlacementView): Chang
   const creation = planTableOnNodes(state, table, nodes, view);
   const { groupId, birthNodeIds } = creation.putTable!.groups[0]!;
   const addresses = managerAddresses(birthNodeIds.map((id) => nodes.find(({ nodeId }) => nodeId === id)!));
-  invariant(addresses.length === birthNodeIds.length, "a voter of the manager's slot carries no manager", {
-    birthNodeIds,
-  });
+  invariant(
+    addresses.length === birthNodeIds.length,
+    'every voter of the metadata slot must run the built-in PM',
+    {
+      birthNodeIds,
+    },
+  );
   const move = { kind: 'left', id: slotMigrationId(groupId), to: 'the nodes', addresses } as const;
   return { ...creation, cluster: { ...creation.cluster, move } };
 }
@@ -72,8 +80,8 @@ function outdatedNodeProblems({ nodes }: State): readonly string[] {
   const older = nodes.filter(({ featureLevel = FIRST_LEVEL }) => featureLevel < BUILT_IN_PM_LEVEL);
   return describeNodeProblem(
     older,
-    'of an older release',
-    'upgrade them one by one, or remove those that are lost',
+    'run an older release',
+    'upgrade them one at a time, or remove those that have failed permanently',
   );
 }
 
@@ -84,11 +92,11 @@ function describeNodeProblem(
 ): readonly string[] {
   return nodes.length === 0
     ? []
-    : [`nodes ${problem} (${nodes.map(({ name }) => name).join(', ')}): ${remedy}`];
+    : [`some nodes ${problem} (${nodes.map(({ name }) => name).join(', ')}): ${remedy}`];
 }
 
 /** Names all reasons at once, so that one round of restarts can fix them all. */
 function rejectIfAny(reasons: readonly string[]): void {
   if (reasons.length > 0)
-    throw new PmError('FAILED_PRECONDITION', `nothing was changed: there are ${reasons.join('; and ')}`);
+    throw new PmError('FAILED_PRECONDITION', `nothing was changed: ${reasons.join('; also, ')}`);
 }

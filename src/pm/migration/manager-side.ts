@@ -28,7 +28,11 @@ export class MetadataMigration {
   async leave({ toPm, dryRun }: LeaveRequest): Promise<Records> {
     const { storedState } = this.catalog;
     if (storedState?.cluster.move?.kind === 'left') return stateToRecords(storedState);
-    if (toPm?.moveId === '') throw new PmError('INVALID_ARGUMENT', 'move_id: expected that of the new home');
+    if (toPm?.moveId === '')
+      throw new PmError(
+        'INVALID_ARGUMENT',
+        'move_id: expected the migration id for which the destination store is reserved',
+      );
     await this.metadataGuard.check();
     const after = await this.catalog.commit((state) => {
       const change =
@@ -43,14 +47,20 @@ export class MetadataMigration {
   async arrive(records: Records): Promise<void> {
     const sourceState = recordsToState(records);
     if (sourceState.cluster.move?.kind !== 'left')
-      throw new PmError('INVALID_ARGUMENT', 'records: expected metadata that has left its home');
+      throw new PmError(
+        'INVALID_ARGUMENT',
+        'records: expected metadata from a store that was finalized for migration',
+      );
     const { state } = this.catalog;
     if (
       state !== undefined &&
       state.cluster.epoch > sourceState.cluster.epoch &&
       !state.tables.some(isManagerTable)
     )
-      throw new PmError('FAILED_PRECONDITION', 'the metadata has left the nodes again: ask its present PM');
+      throw new PmError(
+        'FAILED_PRECONDITION',
+        'the metadata has since been moved out of the nodes again; connect to the current PM',
+      );
     await fillDestination(this.store, sourceState).catch((error: unknown) => {
       throw error instanceof StoreError ? new PmError('UNAVAILABLE', error.message) : error;
     });
@@ -66,6 +76,6 @@ export function stateToRecords(state: State): Records {
 
 export function recordsToState({ records }: Records): State {
   const state = decodeState(records.map((record) => ({ ...record, revision: 0 })));
-  if (state === undefined) throw new PmError('INVALID_ARGUMENT', "records: expected the cluster's record");
+  if (state === undefined) throw new PmError('INVALID_ARGUMENT', 'records: the cluster record is missing');
   return state;
 }

@@ -32,10 +32,12 @@ export function slotMigrationId(groupId: number): string {
 
 export function describeMigration(migration: MigrationState): string {
   if (migration.kind === 'awaited')
-    return 'the metadata is on its way here: if talus pm move was interrupted, repeat it as it was';
+    return 'the cluster metadata is being migrated to this PM; if talus pm move was interrupted, run the same command again';
   const advice =
-    migration.addresses.length === 0 ? 'ask there' : `ask there (--pm ${migration.addresses.join(',')})`;
-  return `the metadata has moved to ${migration.to}: ${advice}; if talus pm move was interrupted, repeat it as it was`;
+    migration.addresses.length === 0
+      ? 'connect there instead'
+      : `connect there instead (--pm ${migration.addresses.join(',')})`;
+  return `the cluster metadata has moved to ${migration.to}: ${advice}; if talus pm move was interrupted, run the same command again`;
 }
 
 /** The code is UNAVAILABLE, because to a starting node FAILED_PRECONDITION means that its data folder is refused. Nodes then try the new home. */

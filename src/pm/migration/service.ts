@@ -40,7 +40,7 @@ export function migrationHandlers({
   // A node refuses `Leave` instead of forwarding it to the PM process. The move closes the node's stream to that process, after which the node no
   // longer knows its address: an interrupted move could not be repeated through the node.
   const rejectLeave = calls.unary<LeaveRequest, Records>('Leave', LOCAL, () => {
-    const reason = `nothing was changed: a PM process manages this cluster, and must be named itself: --pm ${pmProcess?.()}`;
+    const reason = `nothing was changed: a standalone PM manages this cluster; connect to it directly with --pm ${pmProcess?.()}`;
     throw new PmError('FAILED_PRECONDITION', reason);
   });
   const leaveOrReject: typeof leave = (call, callback) =>

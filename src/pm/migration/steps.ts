@@ -117,7 +117,9 @@ async function fillSlot(nodes: DestinationNodes, finalized: State, env: Env): Pr
       if (isRejection(error)) throw error;
       const names = voters.map(({ name }) => name).join(', ');
       if (env.monotonicMs() >= deadlineMs)
-        throw new Error(`most of ${names} must be up, and ${node.name} says: ${(error as Error).message}`);
+        throw new Error(
+          `a majority of ${names} must be up; the request to ${node.name} failed: ${(error as Error).message}`,
+        );
     }
     await pause(env, RETRY_MS);
   }
@@ -128,7 +130,7 @@ function rejectIfMovedElsewhere(state: State, isThisMove: (state: State) => bool
   const { move } = state.cluster;
   if (move?.kind !== 'left' || isThisMove(state)) return;
   throw new Error(
-    `the metadata has left this PM for ${move.to}: finish that move, and name a manager of that home in --pm; if that home is lost, see talus pm recover`,
+    `this PM's metadata has already been moved to ${move.to}; finish that move, then pass the address of the new PM in --pm. If the new metadata store is lost, see talus pm recover`,
   );
 }
 
@@ -139,7 +141,7 @@ async function withRetryAdvice<T>(step: Promise<T>): Promise<T> {
   } catch (error) {
     if (isRejection(error)) throw error;
     const advice =
-      'the move is not finished, and the cluster may have no manager until it is: repeat the command';
+      'the move is incomplete, and the cluster may have no placement manager until it completes; run the same command again';
     throw new Error(`${(error as Error).message}; ${advice}`, { cause: error });
   }
 }

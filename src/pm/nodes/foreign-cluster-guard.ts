@@ -39,14 +39,14 @@ export class ForeignClusterGuard {
   rejectForeignNode(clusterId: string | undefined): void {
     const { cluster, nodes } = this.options.state();
     if (!clusterId || clusterId === cluster.clusterId) return;
-    const reason = `the node belongs to cluster ${clusterId}, this is ${cluster.clusterId}`;
+    const reason = `the node belongs to cluster ${clusterId}, but this PM manages cluster ${cluster.clusterId}`;
     if (nodes.length > 0) throw new PmError('FAILED_PRECONDITION', reason);
     const remedy =
-      'if their PM lost its metadata, found it anew from the nodes (talus pm recover), else give them the address of their own PM';
+      "if the cluster's metadata was lost, rebuild it from the nodes with talus pm recover; otherwise configure the nodes with the address of their own PM";
     this.recordSighting(
-      `nodes of cluster ${clusterId} ask here, but this PM's metadata is new (cluster ${cluster.clusterId}): ${remedy}`,
+      `nodes of cluster ${clusterId} are trying to register, but this PM has new, empty metadata (cluster ${cluster.clusterId}): ${remedy}`,
     );
-    throw new PmError('FAILED_PRECONDITION', `${reason}, whose metadata is new: ${remedy}`);
+    throw new PmError('FAILED_PRECONDITION', `${reason}, which is new and empty: ${remedy}`);
   }
 
   /** Refuses a new node if another PM has a cluster already. */
@@ -61,7 +61,8 @@ export class ForeignClusterGuard {
       }),
     );
     const { notice } = this;
-    if (notice !== undefined) throw new PmError('FAILED_PRECONDITION', `this PM takes no nodes: ${notice}`);
+    if (notice !== undefined)
+      throw new PmError('FAILED_PRECONDITION', `this PM is not accepting nodes: ${notice}`);
   }
 
   /** Whether this PM must refuse nodes: it has none, and the other cluster has some. If both are empty, the smaller cluster id wins. */
@@ -74,14 +75,14 @@ export class ForeignClusterGuard {
   private describeConflict(address: string, { clusterId }: AdminCluster): string {
     const own = this.options.state().cluster.clusterId;
     return (
-      `the PM at ${address} has a cluster already (${clusterId}), and this one would make another (${own}): ` +
-      'several PMs need their metadata in etcd (metadata: etcd://...), one with embedded metadata stands alone'
+      `the PM at ${address} already manages cluster ${clusterId}, and this PM would create a second cluster (${own}); ` +
+      'to run several PMs, store their metadata in etcd (metadata: etcd://...), because an embedded store supports only one PM'
     );
   }
 
   private recordSighting(text: string): void {
     const { env } = this.options;
-    if (this.notice !== text) env.log.warn('this PM takes no nodes', { why: text });
+    if (this.notice !== text) env.log.warn('this PM is not accepting nodes', { why: text });
     this.sighting = { text, atMs: env.monotonicMs() };
   }
 }

@@ -47,7 +47,7 @@ export class NodeChanges {
       );
       remaining = count(state);
     }
-    this.env.log.info('replicas of a node go to others', { nodeId, slots });
+    this.env.log.info("reassigned a node's replicas to other nodes", { nodeId, slots });
     return { node, slots };
   }
 
@@ -72,8 +72,8 @@ export class NodeChanges {
   private validateReplacement(replacement: NodeInfo, nodeId: number): void {
     const label = `node ${replacement.nodeId} (${replacement.name})`;
     if (replacement.nodeId === nodeId)
-      throw new PmError('INVALID_ARGUMENT', `${label} can't take its own place`);
+      throw new PmError('INVALID_ARGUMENT', `${label} cannot replace itself`);
     if (this.nodeRegistry.isAlive(replacement.nodeId)) return;
-    throw new PmError('FAILED_PRECONDITION', `${label} is down: it can't take replicas`);
+    throw new PmError('FAILED_PRECONDITION', `${label} is down and cannot receive replicas`);
   }
 }

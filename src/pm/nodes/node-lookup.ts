@@ -33,7 +33,7 @@ export function findNodeByNameOrId<Node extends NamedNode>(
   if (node === undefined) throw new PmError('NOT_FOUND', notFoundMessage(state, nodeRef));
   if (another === undefined) return node;
   const ids = sameName.map(({ nodeId }) => `id:${nodeId}`).join(' or ');
-  throw new PmError('INVALID_ARGUMENT', `${sameName.length} nodes are called ${nodeRef}: say ${ids}`);
+  throw new PmError('INVALID_ARGUMENT', `${sameName.length} nodes are named ${nodeRef}; specify ${ids}`);
 }
 
 function findById<Node extends NamedNode>({ nodes }: Nodes<Node>, nodeRef: string): Node | undefined {
@@ -42,8 +42,11 @@ function findById<Node extends NamedNode>({ nodes }: Nodes<Node>, nodeRef: strin
   if (node === undefined || idPrefix !== undefined || trailingNumber(node.name) === id) return node;
   const other = nodes.find(({ name }) => trailingNumber(name) === id);
   if (other === undefined) return node;
-  const alternatives = `${other.name}, or the node of that id, which is called ${node.name}`;
-  throw new PmError('INVALID_ARGUMENT', `${id} may be ${alternatives}: say ${other.name} or ${node.name}`);
+  const alternatives = `${other.name} or to the node with that id, ${node.name}`;
+  throw new PmError(
+    'INVALID_ARGUMENT',
+    `${id} is ambiguous, because it could refer to ${alternatives}; specify the node by name`,
+  );
 }
 
 /** The number at the end of a name, without leading zeros: `2` for `node-02`. */
@@ -55,8 +58,8 @@ function notFoundMessage(state: Nodes<NamedNode>, nodeRef: string): string {
   const removed = state.removedNodes.find(
     ({ nodeId, name }) => String(nodeId) === nodeRef || name === nodeRef,
   );
-  if (removed !== undefined) return `node ${removed.nodeId} (${removed.name}) was removed already`;
+  if (removed !== undefined) return `node ${removed.nodeId} (${removed.name}) has already been removed`;
   const known = state.nodes.slice(0, LISTED_NODES_MAX).map(({ nodeId, name }) => `${name} (${nodeId})`);
   const more = state.nodes.length > LISTED_NODES_MAX ? ', ...' : '';
-  return `there is no node ${JSON.stringify(nodeRef)}; there are ${known.join(', ') || 'none'}${more}`;
+  return `node ${JSON.stringify(nodeRef)} does not exist; known nodes: ${known.join(', ') || 'none'}${more}`;
 }

@@ -33,7 +33,7 @@ export function lookupRegisteredNode(
 ): NodeRecord | undefined {
   const { clusterId } = state.cluster;
   if (request.clusterId && request.clusterId !== clusterId) {
-    const reason = `the node belongs to cluster ${request.clusterId}, this is ${clusterId}`;
+    const reason = `the node belongs to cluster ${request.clusterId}, but this PM manages cluster ${clusterId}`;
     throw new PmError('FAILED_PRECONDITION', reason);
   }
   const { registrationKey, nodeId } = request;
@@ -43,7 +43,7 @@ export function lookupRegisteredNode(
   if (removed !== undefined) throw removedError(removed);
   const byKey = state.nodes.find(matches);
   if (request.nodeId && byKey?.nodeId !== request.nodeId) {
-    const reason = `node ${request.nodeId} is not known here under this registration key`;
+    const reason = `node ${request.nodeId} is not registered in this cluster with the given registration key`;
     throw new PmError('FAILED_PRECONDITION', reason);
   }
   if (byKey !== undefined) rejectStaleDataDirectory(byKey, request.boot);
@@ -57,21 +57,26 @@ export function planRegistration(state: State, registration: Registration): Chan
   if (node && isSameNode(node, registration) && isBootRecorded(node, registration.boot)) return undefined;
   const nodeId = node?.nodeId ?? state.cluster.nextNodeId;
   const isIdInUse = [...state.nodes, ...state.removedNodes].some((other) => other.nodeId === nodeId);
-  invariant(node !== undefined || !isIdInUse, "a node's id is to be given twice", { nodeId });
+  invariant(node !== undefined || !isIdInUse, 'node id is already in use', { nodeId });
   const boot = registration.boot ?? node?.boot;
   const registeredEpoch = state.cluster.epoch + 1;
   const { featureLevel = FIRST_LEVEL } = registration;
   if (state.users.length > 0 && featureLevel < USERS_LEVEL) {
-    const reason = 'the cluster has users (ACL), of whom this version of the node knows nothing';
+    const reason = "the cluster has ACL users, which this node's version does not support; upgrade the node";
     throw new PmError('FAILED_PRECONDITION', reason);
   }
   if (state.tables.some(needsSplitSupport) && featureLevel < SPLITS_LEVEL) {
-    const reason = 'slots of the cluster were split, which this version of the node knows nothing of';
+    const reason =
+      "the cluster has split or range-partitioned slots, which this node's version does not support; upgrade the node";
     throw new PmError('FAILED_PRECONDITION', reason);
   }
   if (state.tables.some(isManagerTable) && address.managerPort === undefined) {
-    const reason = 'the nodes of this cluster carry the placement manager, and this one does not';
-    throw new PmError('FAILED_PRECONDITION', `${reason}: set manager to true, and upgrade an older version`);
+    const reason =
+      'every node in this cluster must run the built-in placement manager, but this node does not';
+    throw new PmError(
+      'FAILED_PRECONDITION',
+      `${reason}; set manager: true in its configuration, and upgrade it if it runs an older version`,
+    );
   }
   const identity = { nodeId, registrationKey, registeredEpoch, featureLevel };
   const putNode = {
@@ -109,7 +114,7 @@ export function isBootRecorded(node: NodeRecord, boot: Boot | undefined): boolea
 /** DATA_LOSS makes the node stop: its replicas have been given to others. */
 function removedError({ nodeId, name, removedAtMs }: RemovedNode): PmError {
   const when = new Date(removedAtMs).toISOString();
-  const reason = `node ${nodeId} (${name}) was removed from the cluster at ${when}; with an empty data-dir it joins as a new node`;
+  const reason = `node ${nodeId} (${name}) was removed from the cluster at ${when}; to join as a new node, start it with an empty data-dir`;
   return new PmError('DATA_LOSS', reason);
 }
 
@@ -120,7 +125,7 @@ export function rejectStaleDataDirectory(
 ): void {
   if (recorded === undefined || boot === undefined || boot.number > recorded.number) return;
   if (boot.number === recorded.number && boot.id === recorded.id) return;
-  const copyKind = boot.number < recorded.number ? 'an older copy' : 'another copy';
-  const reason = `the data folder of node ${nodeId} (${name}) is ${copyKind}: it has been started ${boot.number} times, the node ${recorded.number}`;
+  const copyKind = boot.number < recorded.number ? 'an outdated copy' : 'a duplicate of the original';
+  const reason = `the data directory of node ${nodeId} (${name}) is ${copyKind}: its boot counter is ${boot.number}, but PM has already recorded boot ${recorded.number} for this node`;
   throw new PmError('DATA_LOSS', reason);
 }

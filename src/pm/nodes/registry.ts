@@ -91,7 +91,7 @@ export class NodeRegistry {
   /** A newer session of a node replaces the older one. */
   attach(session: NodeSession): void {
     const node = this.getOrCreateEntry(session.nodeId);
-    node.session?.end('replaced by a newer session of the same node');
+    node.session?.end('replaced by a newer session from the same node');
     node.session = session;
     node.lastSeenMs = this.env.monotonicMs();
     node.upSinceMs = node.lastSeenMs;

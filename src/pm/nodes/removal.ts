@@ -9,6 +9,7 @@ import { desiredNodeIds } from '../../cluster/group-members.js';
 import { isManagerTable, userTables } from '../../cluster/manager-table.js';
 import type { GroupInfo, NodeInfo, TableInfo } from '../../cluster/topology.js';
 import { invariant } from '../../util/assert.js';
+import { plural } from '../../util/plural.js';
 import { PmError } from '../errors.js';
 import { acceptsReplicas, allGroups, type Change, type State } from '../model.js';
 import { countMachines, replicasByNode, sharesMachineWithAny } from '../replica-placement.js';
@@ -56,9 +57,9 @@ export function planNodeRemoval(state: State, node: NodeInfo, view: NodesView, r
   const { nodeId, name } = node;
   const label = `node ${nodeId} (${name})`;
   const record = state.nodes.find((candidate) => candidate.nodeId === nodeId);
-  if (record === undefined) throw new PmError('NOT_FOUND', `${label} is gone already`);
+  if (record === undefined) throw new PmError('NOT_FOUND', `${label} has already been removed`);
   if (view.isAlive(nodeId)) {
-    const reason = `${label} lives: empty it (talus node drain ${name}), then stop it`;
+    const reason = `${label} is still running; drain it (talus node drain ${name}) and stop it before removing it`;
     throw new PmError('FAILED_PRECONDITION', reason);
   }
   rejectIfQuorumLost(state, view, (group) => dependsOnNode(group, nodeId, view));
@@ -69,15 +70,15 @@ export function planNodeRemoval(state: State, node: NodeInfo, view: NodesView, r
   );
   if (slots.length > 0) {
     const slotList = `${slots.slice(0, LISTED_SLOTS_MAX).join(', ')}${slots.length > LISTED_SLOTS_MAX ? ', ...' : ''}`;
-    const reason = `${slots.length} slots count on ${label} and would have a copy less (${slotList})`;
+    const reason = `cannot remove ${label}: ${plural(slots.length, 'slot')} would lose a replica (${slotList})`;
     if (holdsLastReplica(state, nodeId, view))
       throw new PmError(
         'FAILED_PRECONDITION',
-        `${reason}: of some no other is left. Start it again; if it is lost for good, so is what they held: talus table drop`,
+        `${reason}, and at least one slot has no other surviving replica. Restart the node. If it is permanently lost, the data in those slots is lost too; drop the affected tables with talus table drop`,
       );
     throw new PmError(
       'FAILED_PRECONDITION',
-      `${reason}: give its replicas to others first, talus node replace ${name}`,
+      `${reason}; first move its replicas to other nodes with: talus node replace ${name}`,
     );
   }
   return { removeNode: { nodeId, name, registrationKey: record.registrationKey, removedAtMs } };
@@ -118,8 +119,10 @@ export function shrinkAdvice(state: State, nodeId: number): string {
     .slice(0, LISTED_TABLES_MAX)
     .map(({ name }) => `talus table replicas ${name} ${replicas} --wait`);
   const more =
-    overReplicated.length > LISTED_TABLES_MAX ? `, and so on for ${overReplicated.length} tables` : '';
-  return `, or shrink the cluster: ${commands.join('; ')}${more}`;
+    overReplicated.length > LISTED_TABLES_MAX
+      ? `, and likewise for the other tables (${overReplicated.length} in total)`
+      : '';
+  return `, or lower the replica count to fit a smaller cluster: ${commands.join('; ')}${more}`;
 }
 
 /** The same change for one table. Throws when one of its slots has no machine for the copy. */
@@ -154,7 +157,7 @@ export function planReplacementInTable(
   });
   // Callers repeat until no table desires the node.
   const isRemoved = members.every((set) => !set.includes(nodeId));
-  invariant(isRemoved, 'a replaced node is still desired', { nodeId, table: table.name });
+  invariant(isRemoved, 'replaced node is still a desired member', { nodeId, table: table.name });
   return { putTable: withReplicaSets(table, members) };
 }
 
@@ -190,7 +193,7 @@ function rejectNoTargetNode(state: State, table: TableInfo, slot: number, nodeId
   const subject = isManagerTable(table)
     ? "the placement manager's metadata"
     : `slot ${slot} of table ${table.name}`;
-  const reason = `${subject}: no living node can take the replica of node ${nodeId}, as each has one already or shares a machine with one`;
+  const reason = `${subject}: no live node can take over the replica from node ${nodeId}, because each one already has a replica or shares a machine with one`;
   throw new PmError(
     'FAILED_PRECONDITION',
     `${reason}; start another node first${shrinkAdvice(state, nodeId)}`,

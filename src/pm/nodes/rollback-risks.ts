@@ -1,5 +1,6 @@
 /** The risks that follow from a rolled-back disk, for `talus status`. Pure. */
 import { isLostCommits } from '../../cluster/lost-commits.js';
+import { plural } from '../../util/plural.js';
 import type { Risk } from '../health/risks.js';
 import type { State } from '../model.js';
 import type { NodeRegistry } from './registry.js';
@@ -20,8 +21,8 @@ export function rollbackRisks(state: Pick<State, 'nodes' | 'tables'>, reports: R
       );
       if (slots.length === 0) continue;
       const text =
-        `table ${table.name}: ACKNOWLEDGED WRITES WERE LOST in ${slots.length} of ${table.groups.length} slots, because a disk was rolled back. ` +
-        `${node} still has them and has stopped those replicas: save its data directory (talus binlog dump shows the writes), then replace the node`;
+        `table ${table.name}: ACKNOWLEDGED WRITES WERE LOST in ${slots.length} of ${plural(table.groups.length, 'slot')}, because a disk was rolled back. ` +
+        `${node} still has those writes and has stopped the affected replicas. Back up its data directory (talus binlog dump shows the writes), then replace the node`;
       lost.push({ kind: 'lost-writes', text });
     }
   }

@@ -110,7 +110,7 @@ class MovePlanner {
       const draft: DraftGroup = { groupId, weight, draftNodes: [] };
       for (const nodeId of nodeIds) {
         const draftNode = byId.get(nodeId);
-        invariant(draftNode !== undefined, 'a copy on no node', { groupId, nodeId });
+        invariant(draftNode !== undefined, 'replica is on an unknown node', { groupId, nodeId });
         addReplica(draft, draftNode);
       }
       return draft;
@@ -174,7 +174,7 @@ class MovePlanner {
   }
 
   private move(draft: DraftGroup, from: DraftNode, to: DraftNode): void {
-    invariant(!to.groups.has(draft), 'a copy moves to a node that has one', {
+    invariant(!to.groups.has(draft), 'cannot move a replica to a node that already has one', {
       groupId: draft.groupId,
       nodeId: to.nodeId,
     });
@@ -289,7 +289,7 @@ function addReplica(draft: DraftGroup, draftNode: DraftNode): void {
 
 function removeReplica(draft: DraftGroup, draftNode: DraftNode): void {
   const at = draft.draftNodes.indexOf(draftNode);
-  invariant(at >= 0, 'a copy leaves a node that has none', {
+  invariant(at >= 0, 'cannot remove a replica from a node that has none', {
     groupId: draft.groupId,
     nodeId: draftNode.nodeId,
   });

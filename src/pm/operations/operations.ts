@@ -93,7 +93,7 @@ export class Operations {
         this.view,
       );
       if (stuck > 0) {
-        const reason = `${stuck} of the copies on node ${node.nodeId} (${node.name}) have no other place, as each other node has one already, shares a machine with one, or is down or draining`;
+        const reason = `cannot drain node ${node.nodeId} (${node.name}): no other node can take ${stuck} of its replicas, because every other node already has a replica of the same slot, shares a machine with one, or is down or draining`;
         throw new PmError(
           'FAILED_PRECONDITION',
           `${reason}; start another node first${shrinkAdvice(state, node.nodeId)}`,
@@ -118,7 +118,7 @@ export class Operations {
   async move(tableName: string, slot: number, fromRef: string, toRef: string): Promise<Operation> {
     const from = this.nodeChanges.findNode(fromRef, 'down');
     const to = this.nodeChanges.findNode(toRef, 'alive');
-    const slotLabel = `slot ${slot} of ${tableName}`;
+    const slotLabel = `cannot move slot ${slot} of table ${tableName}`;
     const goal = { kind: 'move', nodeId: from.nodeId, toNodeId: to.nodeId } as const;
     const { groupId } = requireSlot(this.catalog.requireState(), tableName, slot);
     return this.start({ ...goal, groupId }, (state) => {
@@ -128,15 +128,17 @@ export class Operations {
       const reject = (reason: string): never => {
         throw new PmError('FAILED_PRECONDITION', `${slotLabel}: ${reason}`);
       };
-      if (!desired.includes(from.nodeId)) reject(`node ${from.nodeId} (${from.name}) has no copy of it`);
-      if (desired.includes(to.nodeId)) reject(`node ${to.nodeId} (${to.name}) has a copy of it already`);
+      if (!desired.includes(from.nodeId))
+        reject(`node ${from.nodeId} (${from.name}) has no replica of this slot`);
+      if (desired.includes(to.nodeId))
+        reject(`node ${to.nodeId} (${to.name}) already has a replica of this slot`);
       if (!this.view.isAlive(to.nodeId)) reject(`node ${to.nodeId} (${to.name}) is down`);
       if (requireNodeRecord(state, to).draining) reject(`node ${to.nodeId} (${to.name}) is draining`);
       const otherMembers = state.nodes.filter(
         ({ nodeId }) => nodeId !== from.nodeId && desired.includes(nodeId),
       );
       if (sharesMachineWithAny(to, otherMembers))
-        reject(`node ${to.nodeId} (${to.name}) is on the machine of another copy`);
+        reject(`node ${to.nodeId} (${to.name}) is on the same machine as another replica of this slot`);
       return { groupIds: [groupId], change: {} };
     });
   }
@@ -174,7 +176,7 @@ export class Operations {
     slot: number,
     decide: (state: State) => Change,
   ): Promise<Operation> {
-    rejectIfManagerTable(tableName, 'it is one slot');
+    rejectIfManagerTable(tableName, 'it always has exactly one slot');
     const { groupId } = requireSlot(this.catalog.requireState(), tableName, slot);
     const { tableId } = findTable(this.catalog.requireState(), tableName)!;
     return this.start({ kind, tableId, groupId }, (state) => {
@@ -185,9 +187,10 @@ export class Operations {
 
   /** Splits or merges slots until the table has this many. */
   async setSlots(tableName: string, slots: number): Promise<Operation> {
-    rejectIfManagerTable(tableName, 'it is one slot');
+    rejectIfManagerTable(tableName, 'it always has exactly one slot');
     const table = findTable(this.catalog.requireState(), tableName);
-    if (table === undefined) throw new PmError('NOT_FOUND', `there is no table ${JSON.stringify(tableName)}`);
+    if (table === undefined)
+      throw new PmError('NOT_FOUND', `table ${JSON.stringify(tableName)} does not exist`);
     if (!Number.isInteger(slots) || slots < 1 || slots > HASH_SLOTS)
       throw new PmError('INVALID_ARGUMENT', `slots: ${slots} is not valid, expected 1 to ${HASH_SLOTS}`);
     const { tableId } = table;
@@ -291,8 +294,10 @@ export class Operations {
       };
     });
     const operation = findRunningOperation(state.operations, goal);
-    invariant(operation !== undefined, 'an operation is missing after its commit', { wanted: goal });
-    this.env.log.info('operation begun', {
+    invariant(operation !== undefined, 'operation is missing from the metadata after its commit', {
+      wanted: goal,
+    });
+    this.env.log.info('operation started', {
       id: operation.id,
       kind: operation.kind,
       copies: operation.copies,
@@ -314,13 +319,14 @@ function toGroupIds(items: readonly { readonly groupId: number }[]): readonly nu
 
 function requireOperation({ operations }: State, id: number): Operation {
   const operation = operations.find((candidate) => candidate.id === id);
-  if (operation === undefined) throw new PmError('NOT_FOUND', `there is no operation ${id}`);
+  if (operation === undefined) throw new PmError('NOT_FOUND', `operation ${id} does not exist`);
   return operation;
 }
 
 function requireNodeRecord(state: State, { nodeId, name }: NodeInfo): NodeRecord {
   const record = state.nodes.find((candidate) => candidate.nodeId === nodeId);
-  if (record === undefined) throw new PmError('NOT_FOUND', `node ${nodeId} (${name}) is gone already`);
+  if (record === undefined)
+    throw new PmError('NOT_FOUND', `node ${nodeId} (${name}) has already been removed`);
   return record;
 }
 

@@ -15,7 +15,7 @@ import { isRunning, isSplitOrMergeOperation, markEnded, type Operation, withOper
 const PLAN_INTERVAL_MS = 2000;
 
 export class ReplicaMover implements Planner {
-  readonly failureMessage = 'copies are not moved yet';
+  readonly failureMessage = 'cannot move replicas yet; will retry';
   readonly isUrgent = false;
   private planned: readonly Move[] = [];
   /** Ids of the operations that the plan is for. */
@@ -52,7 +52,7 @@ export class ReplicaMover implements Planner {
     const { id, kind } = operation;
     return {
       change: { operations: withOperation(operations, markEnded(operation, 'done', this.env.wallMs())) },
-      successLog: ['operation done', { id, kind }],
+      successLog: ['operation completed', { id, kind }],
     };
   }
 }

@@ -2,6 +2,7 @@
  * Operations and planned moves as the admin API shows them. Pure reads.
  */
 import type { AdminMove, AdminOperation } from '../../rpc/admin/admin-wire.js';
+import { plural } from '../../util/plural.js';
 import type { State } from '../model.js';
 import type { Move } from './move-plan.js';
 import { isSplitOrMergeOperation, type Operation } from './operation.js';
@@ -34,18 +35,19 @@ function describeOperation(state: State, operation: Operation): string {
   if (isSplitOrMergeOperation(operation)) return describeSlotOperation(state, operation);
   const nodeLabel = (id: number | undefined): string =>
     `node ${id} (${state.nodes.find((node) => node.nodeId === id)?.name ?? 'removed'})`;
-  if (kind === 'drain') return `empty ${nodeLabel(nodeId)}`;
-  if (kind === 'rebalance') return 'spread copies evenly over the nodes';
+  if (kind === 'drain') return `drain ${nodeLabel(nodeId)}`;
+  if (kind === 'rebalance') return 'rebalance replicas across the nodes';
   const [move] = moveViews(state, [{ groupId: groupId!, fromNodeId: nodeId!, toNodeId: toNodeId! }]);
-  const slotLabel = move === undefined ? 'a slot that is gone' : `slot ${move.slot} of table ${move.table}`;
+  const slotLabel =
+    move === undefined ? 'a slot that no longer exists' : `slot ${move.slot} of table ${move.table}`;
   return `move ${slotLabel} from ${nodeLabel(nodeId)} to ${nodeLabel(toNodeId)}`;
 }
 
 function describeSlotOperation(state: State, { kind, groupId, slots, tableId }: Operation): string {
   const table = state.tables.find((candidate) => candidate.tableId === tableId);
-  if (table === undefined) return `${kind} in a table that is gone`;
-  if (kind === 'slots') return `give table ${table.name} ${slots} slots`;
+  if (table === undefined) return `${kind} operation on a dropped table`;
+  if (kind === 'slots') return `resize table ${table.name} to ${plural(slots!, 'slot')}`;
   const slot = table.groups.findIndex((group) => group.groupId === groupId);
   const slotLabel = `slot ${slot} of table ${table.name}`;
-  return kind === 'split' ? `split ${slotLabel}` : `merge ${slotLabel} with the one that follows`;
+  return kind === 'split' ? `split ${slotLabel}` : `merge ${slotLabel} with the next slot`;
 }

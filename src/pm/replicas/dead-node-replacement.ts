@@ -15,7 +15,7 @@ import { replicasByNode } from '../replica-placement.js';
 import { rejectIfQuorumLost } from './quorum.js';
 
 export class DeadNodeReplacer implements Planner {
-  readonly failureMessage = 'replicas of a lost node are not made anew yet';
+  readonly failureMessage = 'cannot replace the replicas of a dead node yet; will retry';
   readonly isUrgent = false;
   private downNode: { readonly nodeId: number; readonly sinceMs: number } | undefined;
 
@@ -33,7 +33,10 @@ export class DeadNodeReplacer implements Planner {
     const change = this.nextReplacement(state, nodeId);
     const table = change?.putTable?.name;
     return (
-      change && { change, successLog: ['replicas of a lost node are made anew on others', { nodeId, table }] }
+      change && {
+        change,
+        successLog: ['rebuilding the replicas of a dead node on other nodes', { nodeId, table }],
+      }
     );
   }
 

@@ -15,6 +15,7 @@ import type {
   ReportedConfiguration,
 } from '../../cluster/topology.js';
 import { invariant } from '../../util/assert.js';
+import { plural } from '../../util/plural.js';
 import { PmError } from '../errors.js';
 import type { State } from '../model.js';
 import type { LeaderView } from '../nodes/registry.js';
@@ -119,14 +120,16 @@ export function rejectIfQuorumLost(
     if (slot < 0) continue;
     const { voters, liveVoters } = quorumStatus(groups[slot]!, view);
     const unavailable = voters.filter((voter) => !liveVoters.includes(voter));
-    const reason = `slot ${slot} of ${name} has no majority, ${liveVoters.length} of ${voters.length} copies`;
-    const help = `start ${formatNodeNames(unavailable, nodes)} again, or if that is lost for good: ${recoveryAdvice(name, nodes, view)}`;
+    const reason = `slot ${slot} of table ${name} has lost quorum (${liveVoters.length} of ${plural(voters.length, 'replica')} available)`;
+    const help = `restart ${formatNodeNames(unavailable, nodes)}; if that is impossible, ${recoveryAdvice(name, nodes, view)}`;
     throw new PmError('FAILED_PRECONDITION', `${reason}: ${help}`);
   }
 }
 
 export function formatNodeNames(members: readonly GroupMember[], nodes: readonly NodeInfo[]): string {
-  const names = members.map(({ nodeId }) => nodes.find((node) => node.nodeId === nodeId)?.name ?? 'a node');
+  const names = members.map(
+    ({ nodeId }) => nodes.find((node) => node.nodeId === nodeId)?.name ?? 'an unknown node',
+  );
   return [...names.slice(0, -2), names.slice(-2).join(' or ')].join(', ');
 }
 
@@ -157,7 +160,10 @@ function replicaReports(
 ): readonly (readonly [number, ReplicaReport])[] {
   return view.nodesWithReplica(groupId).map((nodeId) => {
     const report = view.replicaOf(nodeId, groupId);
-    invariant(report !== undefined, 'a holder of a group has reported no replica', { nodeId, groupId });
+    invariant(report !== undefined, 'node is indexed as holding a replica that it has not reported', {
+      nodeId,
+      groupId,
+    });
     return [nodeId, report] as const;
   });
 }

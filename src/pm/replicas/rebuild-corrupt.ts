@@ -23,7 +23,7 @@ export interface CorruptionView {
 
 export function corruptReplicaPlanner(view: CorruptionView): Planner {
   return {
-    failureMessage: 'damaged members are not replaced yet',
+    failureMessage: 'cannot rebuild corrupt replicas yet; will retry',
     isUrgent: true,
     next(state) {
       for (const nodeId of view.corruptNodeIds) {
@@ -50,7 +50,7 @@ function planRebuild(state: State, nodeId: number, view: CorruptionView): Planne
     if (rebuildCount > 0)
       return {
         change: { putTable: { ...table, groups } },
-        successLog: ['damaged members are replaced', { nodeId, members: rebuildCount }],
+        successLog: ['rebuilding corrupt replicas', { nodeId, members: rebuildCount }],
       };
   }
   return undefined;

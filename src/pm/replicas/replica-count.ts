@@ -48,10 +48,11 @@ export function placementCandidates(wanted: number, state: State, view: NodeLive
     if (countMachines(candidates) >= replicaCount) break;
     if (countMachines([...candidates, node]) > countMachines(candidates)) candidates.push(node);
   }
-  invariant(countMachines(candidates) >= replicaCount, 'more copies than machines for them', {
-    copies: replicaCount,
-    homes: candidates.length,
-  });
+  invariant(
+    countMachines(candidates) >= replicaCount,
+    'replica count exceeds the number of candidate machines',
+    { copies: replicaCount, homes: candidates.length },
+  );
   return { nodes: candidates, replicaCount };
 }
 

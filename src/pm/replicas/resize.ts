@@ -70,7 +70,7 @@ export function planResize(request: ResizeRequest): readonly (readonly number[])
 
 function requireCandidate(byId: ReadonlyMap<number, Candidate>, nodeId: number): Candidate {
   const member = byId.get(nodeId);
-  invariant(member !== undefined, 'a member that is no node', { nodeId });
+  invariant(member !== undefined, 'member is not a known node', { nodeId });
   return member;
 }
 
@@ -78,7 +78,7 @@ function addMember(members: Candidate[], eligible: readonly Candidate[]): void {
   const allowed = eligible.filter(
     (candidate) => !members.includes(candidate) && !sharesMachineWithAny(candidate, members),
   );
-  invariant(allowed.length > 0, 'more replicas than machines', { members: members.length });
+  invariant(allowed.length > 0, 'replica count exceeds the number of machines', { members: members.length });
   const best = allowed.reduce((current, other) =>
     isBetterCandidate(other, current, members) ? other : current,
   );
@@ -116,7 +116,7 @@ function balanceOnePath(candidates: readonly Candidate[], drafts: readonly Draft
     if (path === undefined) continue;
     for (const { draft, out, into } of path) {
       const at = draft.members.indexOf(out);
-      invariant(at >= 0, 'a node gives up a copy that it has not', { nodeId: out.nodeId });
+      invariant(at >= 0, 'cannot swap out a node that is not a member', { nodeId: out.nodeId });
       uncountReplica(out, draft.members);
       draft.members[at] = into;
       countReplica(into, draft.members);

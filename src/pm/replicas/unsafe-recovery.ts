@@ -14,6 +14,7 @@ import type { GroupInfo, GroupMember } from '../../cluster/topology.js';
 import { type Env, pause } from '../../runtime/env.js';
 import { invariant } from '../../util/assert.js';
 import { maxOf } from '../../util/lists.js';
+import { plural } from '../../util/plural.js';
 import type { Catalog } from '../catalog.js';
 import { PmError } from '../errors.js';
 import { type Change, findTable, requireSlot, type State } from '../model.js';
@@ -50,7 +51,7 @@ export class SlotRecovery {
       plan = planUnsafeRecovery(state, table, slot, this.view);
       return plan.change;
     });
-    this.env.log.warn('a slot goes on without its majority, as asked', { table, slot, what: plan.text });
+    this.env.log.warn('unsafe recovery: slot forced to a single voter', { table, slot, what: plan.text });
     return plan;
   }
 
@@ -79,26 +80,28 @@ export function planUnsafeRecovery(
   view: ReplicasView,
 ): RecoveryPlan {
   const group = requireSlot(state, tableName, slot);
-  const slotLabel = `slot ${slot} of ${tableName}`;
+  const slotLabel = `slot ${slot} of table ${tableName}`;
   const reject = (reason: string): never => {
     throw new PmError('FAILED_PRECONDITION', `${slotLabel} ${reason}`);
   };
   const { voters, liveVoters, hasMajority } = quorumStatus(group, view);
   const leader = view.leaderOf(group.groupId);
-  if (leader !== undefined && hasMajority) reject('has a leader: nothing is to be recovered');
+  if (leader !== undefined && hasMajority) reject('has a leader and does not need recovery');
   if (leader !== undefined)
-    reject(`is still led by ${nodeLabel(state, leader.nodeId)}: it reaches a majority`);
+    reject(
+      `does not need recovery: ${nodeLabel(state, leader.nodeId)} is still its leader, so it can reach a quorum`,
+    );
   if (hasMajority)
     reject(
-      `has a majority, ${liveVoters.length} of ${voters.length} copies: they elect a leader by themselves`,
+      `does not need recovery: it has a quorum (${liveVoters.length} of ${plural(voters.length, 'replica')} available) and will elect a leader automatically`,
     );
   requireRecoverySupport(state, view);
   const survivor = mostUpToDateReplica(group, voters, view);
-  if (survivor === undefined) return reject('has no copy left on a node that lives');
+  if (survivor === undefined) return reject('cannot be recovered: no live node has a usable replica');
   const { nodeId } = survivor.member;
   const others = desiredNodeIds(group).filter((id) => id !== nodeId && view.isAlive(id));
   const givenUp = membersToAbandon(group, survivor, voters, view);
-  invariant(!hasMember(givenUp, survivor.member), 'the last good copy of a slot is to be given up', {
+  invariant(!hasMember(givenUp, survivor.member), 'the surviving replica must not be abandoned', {
     groupId: group.groupId,
     survivor: survivor.member,
     givenUp,
@@ -114,7 +117,7 @@ export function planUnsafeRecovery(
   };
   const table = findTable(state, tableName)!;
   const groups = table.groups.map((existing) => (existing === group ? after : existing));
-  const text = `${slotLabel}: ${nodeLabel(state, nodeId)} goes on alone; ${describeDataLoss(survivor, state, group, view)}`;
+  const text = `${slotLabel}: ${nodeLabel(state, nodeId)} becomes the only voter; ${describeDataLoss(survivor, state, group, view)}`;
   return { change: { putTable: { ...table, groups } }, survivorNodeId: nodeId, text };
 }
 
@@ -157,7 +160,10 @@ function requireRecoverySupport(state: State, view: ReplicasView): void {
     ({ nodeId, featureLevel = FIRST_LEVEL }) => featureLevel < UNSAFE_RECOVERY_LEVEL && view.isAlive(nodeId),
   );
   if (older === undefined) return;
-  throw new PmError('FAILED_PRECONDITION', `${nodeLabel(state, older.nodeId)} needs to be upgraded first`);
+  throw new PmError(
+    'FAILED_PRECONDITION',
+    `${nodeLabel(state, older.nodeId)} runs a version that does not support unsafe recovery; upgrade it first`,
+  );
 }
 
 function describeDataLoss(
@@ -173,8 +179,8 @@ function describeDataLoss(
     0,
   );
   if (committed > lastIndex)
-    return `at least ${committed - lastIndex} log entries of acknowledged writes are lost with the others`;
-  return 'writes that were acknowledged in the last second before the loss may be lost with the others';
+    return `acknowledged writes in at least ${plural(committed - lastIndex, 'log entry', 'log entries')} exist only on the failed replicas and are lost`;
+  return 'writes that were acknowledged in the last second before the failure may be lost';
 }
 
 function nodeLabel(state: State, nodeId: number): string {

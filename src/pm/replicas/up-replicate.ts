@@ -17,17 +17,12 @@ import { planResize } from './resize.js';
 
 export function upReplicationPlanner(view: ReplicasView): Planner {
   return {
-    failureMessage: 'slots do not get their other copies yet',
+    failureMessage: 'cannot add missing replicas yet; will retry',
     isUrgent: false,
     next(state) {
       const change = planUpReplication(state, view);
       const name = change?.putTable?.name;
-      return (
-        change && {
-          change,
-          successLog: ['a table gets more copies, as there are machines for them', { name }],
-        }
-      );
+      return change && { change, successLog: ['adding replicas to an under-replicated table', { name }] };
     },
   };
 }
@@ -76,7 +71,7 @@ function withAddedReplicas(
     const set = sets[indexByGroup.get(group) ?? -1];
     if (set === undefined) return group;
     const keepsAll = desiredNodeIds(group).every((nodeId) => set.includes(nodeId));
-    invariant(keepsAll, 'a slot loses a member while it gets more', { groupId: group.groupId, set });
+    invariant(keepsAll, 'up-replication must not remove a member', { groupId: group.groupId, set });
     return withMembers(group, set);
   });
   const minReplicas = groups.reduce(

@@ -49,7 +49,7 @@ export function adminHandlers(manager: Manager, calls: CallDispatcher): UntypedS
     })),
     ListSlots: calls.unary('ListSlots', READ, ({ table: name, pageSize, pageToken }: ListSlotsRequest) => {
       const table = findTable(manager.state(), name);
-      if (!table) throw new PmError('NOT_FOUND', `there is no table ${JSON.stringify(name)}`);
+      if (!table) throw new PmError('NOT_FOUND', `table ${JSON.stringify(name)} does not exist`);
       const from = parsePageToken(pageToken);
       const to = pageSize > 0 ? from + pageSize : table.slots;
       const nextPageToken = to < table.slots ? String(to) : '';
@@ -110,7 +110,10 @@ function topologyChangeHandlers(manager: Manager, calls: CallDispatcher) {
 /** The token is the number of the page's first slot. */
 function parsePageToken(token: string): number {
   if (/^\d{0,9}$/.test(token)) return Number(token);
-  throw new PmError('INVALID_ARGUMENT', 'page_token: expected next_page_token of the previous answer');
+  throw new PmError(
+    'INVALID_ARGUMENT',
+    'page_token: expected the next_page_token from the previous response',
+  );
 }
 
 async function create(manager: Manager, request: CreateTableRequest): Promise<{ table: AdminTable }> {

@@ -80,12 +80,15 @@ export class CallDispatcher {
     if (isServiceError(error)) return { code: error.code, details: grpcErrorMessage(error) };
     const stack = error instanceof Error ? error.stack : undefined;
     this.options.env.log.error('call failed', { method, error: String(error), stack });
-    return { code: status.INTERNAL, details: 'internal error, see the log of PM' };
+    return { code: status.INTERNAL, details: 'internal error; see the PM log for details' };
   }
 
   authenticate(metadata: Metadata): void {
     if (!this.options.tokenRequired || this.options.security.isAuthorized(metadata)) return;
-    throw new PmError('UNAUTHENTICATED', 'the cluster token is missing or wrong (authorization: Bearer ...)');
+    throw new PmError(
+      'UNAUTHENTICATED',
+      'the cluster token is missing or incorrect (expected the header "authorization: Bearer <token>")',
+    );
   }
 
   private async run<Request extends object, Response>(
@@ -131,7 +134,7 @@ export class CallDispatcher {
     const { env } = this.options;
     let timer: Timer | undefined;
     const deposed = new Promise<never>((_resolve, reject) => {
-      const reason = `outcome unknown, the change may have happened: the PM at ${leader} has not answered, and leads no more`;
+      const reason = `outcome unknown: the change may have been applied, but the PM at ${leader} lost leadership before it replied`;
       const poll = (): void => {
         timer =
           this.options.otherLeader() === leader

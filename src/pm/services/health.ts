@@ -44,13 +44,17 @@ function readiness(manager: Manager, leadership: Leadership, draining: boolean):
   if (manager.catalog.state === undefined)
     return {
       ok: false,
-      reasons: ['metadata not read yet', ...(unavailableReason === undefined ? [] : [unavailableReason])],
+      reasons: [
+        'the cluster metadata has not been loaded yet',
+        ...(unavailableReason === undefined ? [] : [unavailableReason]),
+      ],
     };
   const { notice } = manager.foreignClusterGuard;
   if (notice !== undefined) return { ok: false, reasons: [notice] };
-  if (unavailableReason !== undefined) return { ok: true, reasons: [`${unavailableReason}: reads only`] };
+  if (unavailableReason !== undefined)
+    return { ok: true, reasons: [`${unavailableReason}; serving reads only`] };
   const { isLeading, otherLeader } = leadership;
-  return { ok: true, reasons: [isLeading ? 'this PM leads' : `the PM at ${otherLeader} leads`] };
+  return { ok: true, reasons: [isLeading ? 'this PM is the leader' : `the PM leader is at ${otherLeader}`] };
 }
 
 type AddGauge = (name: string, help: string, value: () => number) => void;
@@ -69,12 +73,20 @@ function createMetrics(manager: Manager, leadership: Leadership): Registry {
     });
   };
   const state = (): Manager['catalog']['state'] => manager.catalog.state;
-  gauge('talus_pm_leading', '1 while this PM leads', () => (leadership.isLeading ? 1 : 0));
-  gauge('talus_pm_epoch', 'Epoch of the topology', () => state()?.cluster.epoch ?? 0);
-  gauge('talus_pm_nodes', 'Registered nodes', () => state()?.nodes.length ?? 0);
-  gauge('talus_pm_nodes_alive', 'Nodes with a session that reported lately', () => countLiveNodes(manager));
-  gauge('talus_pm_tables', 'Tables', () => userTables(state()?.tables ?? []).length);
-  gauge('talus_pm_slots', 'Slots of all tables', () => groups(manager).length);
+  gauge('talus_pm_leading', '1 if this PM is the leader, 0 otherwise', () => (leadership.isLeading ? 1 : 0));
+  gauge(
+    'talus_pm_epoch',
+    'Current epoch (version) of the cluster topology',
+    () => state()?.cluster.epoch ?? 0,
+  );
+  gauge('talus_pm_nodes', 'Number of registered nodes', () => state()?.nodes.length ?? 0);
+  gauge(
+    'talus_pm_nodes_alive',
+    'Number of nodes that have a session with this PM and have reported recently',
+    () => countLiveNodes(manager),
+  );
+  gauge('talus_pm_tables', 'Number of tables', () => userTables(state()?.tables ?? []).length);
+  gauge('talus_pm_slots', 'Number of slots in all tables', () => groups(manager).length);
   addRiskMetrics(gauge, manager);
   return registry;
 }
@@ -84,23 +96,27 @@ function addRiskMetrics(gauge: AddGauge, manager: Manager): void {
   const count = (name: string, help: string, find: (view: HealthView) => readonly unknown[]): void =>
     gauge(name, help, () => find(new HealthView(manager.nodeRegistry)).length);
   const nodes = (): readonly NodeInfo[] => manager.catalog.state?.nodes ?? [];
-  count('talus_pm_slots_leaderless', 'Slots of which no replica says that it leads', (view) =>
+  count('talus_pm_slots_leaderless', 'Number of slots without a leader', (view) =>
     groups(manager).filter(({ groupId }) => view.leaderOf(groupId) === undefined),
   );
   count(
     'talus_pm_slots_short',
-    'Slots with a replica that is down, damaged, unreachable, lagging or still being built',
+    'Number of slots with a replica that is down, corrupt, unreachable, lagging or still being built',
     (view) => groups(manager).filter((group) => missingReplicas(group, view).length > 0),
   );
-  count('talus_pm_nodes_disconnected', 'Nodes that other nodes reach, but that have no session', (view) =>
-    nodes().filter(({ nodeId }) => view.isDisconnected(nodeId)),
+  count(
+    'talus_pm_nodes_disconnected',
+    'Number of nodes that are reachable from other nodes but have no session with this PM',
+    (view) => nodes().filter(({ nodeId }) => view.isDisconnected(nodeId)),
   );
-  count('talus_pm_links_failed', 'Failed connections from one running node to a port of another', (view) =>
-    failedLinks(nodes(), view),
+  count(
+    'talus_pm_links_failed',
+    'Number of failing connections from one running node to a port of another',
+    (view) => failedLinks(nodes(), view),
   );
   gauge(
     'talus_pm_operations_stalled',
-    'Splits, merges, membership changes, rebuilds and requested operations that make no progress',
+    'Number of splits, merges, membership changes, rebuilds and requested operations that are making no progress',
     () => manager.stalledOperations.count,
   );
 }

@@ -65,7 +65,7 @@ function checkChosenName(joining: JoiningNode, { nodes, isAlive }: JoinMembers):
   const conflicts = (node: NodeInfo): boolean =>
     node.name === name && isAlive(node.nodeId) && !hasAddress(joining, node.host, node.respPort);
   if (!nodes.some(conflicts)) return name;
-  throw new PmError('ALREADY_EXISTS', `a living node is called ${name}: choose another --name`);
+  throw new PmError('ALREADY_EXISTS', `a running node is already named ${name}; choose a different --name`);
 }
 
 /** Finds the node that ran on the applicant's machine before it was reinstalled. */

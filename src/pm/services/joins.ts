@@ -35,7 +35,7 @@ export interface JoinOptions extends Omit<CallDispatcherOptions, 'service' | 'to
 }
 
 const CERTIFICATE_REQUIRED_MESSAGE =
-  "this cluster's processes show certificates: run the command on one of its machines, as the user whose data it is and with TALUS_DATA_DIR set if the node has its own --data-dir, or name --tls-cert-file, --tls-key-file and --tls-ca-file";
+  "this cluster requires a TLS client certificate; run the command on one of the cluster's machines as the user that owns the data directory (set TALUS_DATA_DIR if the node uses a custom --data-dir), or pass --tls-cert-file, --tls-key-file and --tls-ca-file";
 
 export class JoinHandler {
   readonly calls: CallDispatcher;
@@ -65,7 +65,7 @@ export class JoinHandler {
     if (rejection !== undefined) throw new PmError('UNAUTHENTICATED', rejection);
     const { secret: _secret, ...joining } = request;
     const name = this.names.assign(joining, members());
-    env.log.info('a new machine joins', { name });
+    env.log.info('accepted a join request from a new node', { name });
     return {
       ...{ name, authorityCertificate: caCertificate!, authorityKey: caKey! },
       clusterToken: readClusterToken(files),

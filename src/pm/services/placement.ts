@@ -47,7 +47,8 @@ export function placementHandlers(options: PlacementOptions): UntypedServiceImpl
   const topologies = new TopologyMessages();
   return {
     Register: calls.unary('Register', { isRead: false }, async (request: RegisterRequest) => {
-      if (!request.address) throw new PmError('INVALID_ARGUMENT', 'address: expected where the node listens');
+      if (!request.address)
+        throw new PmError('INVALID_ARGUMENT', 'address: expected the address on which the node listens');
       const registration = {
         registrationKey: request.registrationKey,
         nodeId: request.nodeId,
@@ -149,10 +150,10 @@ class StreamSession implements NodeSession {
   }
 
   private hello(hello: Hello): void {
-    if (this.attached) throw new PmError('INVALID_ARGUMENT', 'hello: sent for the second time');
+    if (this.attached) throw new PmError('INVALID_ARGUMENT', 'hello: already sent in this session');
     const leader = this.options.otherLeader();
     if (leader !== undefined)
-      throw new PmError('UNAVAILABLE', `this PM does not lead, ${leader} does`, leader);
+      throw new PmError('UNAVAILABLE', `this PM is not the leader; the leader is at ${leader}`, leader);
     this.nodeId = hello.nodeId;
     this.acceptsDeltas = hello.takesChanges;
     this.options.manager.openSession(this, hello.clusterId, hello.registrationKey);
@@ -164,7 +165,7 @@ class StreamSession implements NodeSession {
     if (report.nodeId !== this.nodeId) {
       throw new PmError(
         'INVALID_ARGUMENT',
-        `report: of node ${report.nodeId} in a session of node ${this.nodeId}`,
+        `report: received a report from node ${report.nodeId} in the session of node ${this.nodeId}`,
       );
     }
     this.options.manager.report(this.replicas.applyDelta(report));

@@ -43,7 +43,7 @@ const LOAD_COOLDOWN_MS = 600_000;
 const UTILIZATION_COOLDOWN_MS = 60_000;
 
 export class AutoSplitter implements Planner {
-  readonly failureMessage = 'slots that have outgrown a limit are not split yet';
+  readonly failureMessage = 'cannot split or merge slots automatically yet; will retry';
   readonly isUrgent = false;
   /** When groups were last seen changing, the earliest first. */
   private readonly changedAtMs = new Map<number, number>();

@@ -23,9 +23,9 @@ export type SplitBlockedReason = 'together' | 'one-place';
 /** Each reason as a text for operators, with a remedy. */
 export const SPLIT_BLOCKED_MESSAGES: Readonly<Record<SplitBlockedReason, string>> = {
   together:
-    'full; its keys are used together: hash tags, a table by range or a database of its own would part them',
+    'overloaded, but will not be split because many requests use keys from both halves; group related keys with hash tags, a range-partitioned table or a separate database',
   'one-place':
-    'full; most of its load is for one key, one hash tag or the newest names: other names would share it out',
+    'overloaded, but will not be split because most of its load goes to one key, one hash tag or the newest keys in its range; choose key names that spread the load',
 };
 
 export type LoadSplitDecision =

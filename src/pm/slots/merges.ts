@@ -33,11 +33,12 @@ export function planMerge(state: State, name: string, slot: number): Change {
   requireSlot(state, name, slot);
   const table = findTable(state, name)!;
   const next = slotAfter(table, slot);
-  if (next === undefined) reject(`no slot of ${name} follows slot ${slot}, which has the last keys`);
+  if (next === undefined)
+    reject(`slot ${slot} has the last key range of table ${name}, so there is no next slot to merge it with`);
   const merge = createMerge(table, slot, next);
   const changing = splittingOrMergingGroups(table);
   if ([merge.groupId, merge.guestId].some((id) => changing.has(id)))
-    reject(`slot ${slot} of ${name}, or the one that follows it, is being split or merged already`);
+    reject(`slot ${slot} of table ${name}, or the slot after it, is already being split or merged`);
   return addMerges(pinSlotCount(table), [merge]);
 }
 
@@ -109,11 +110,15 @@ export function colocateMergeReplicas(state: State, view: NodesView): Change | u
   for (const table of state.tables) {
     for (const { groupId, guestId: sourceId } of table.merges ?? []) {
       const [target, source] = [groupId, sourceId].map((id) => table.groups[slotOfGroup(table, id) ?? -1]);
-      invariant(target !== undefined && source !== undefined, 'a merge of a slot that its table has not', {
-        table: table.name,
-        groupId,
-        guestId: sourceId,
-      });
+      invariant(
+        target !== undefined && source !== undefined,
+        'merge refers to a slot that is not in its table',
+        {
+          table: table.name,
+          groupId,
+          guestId: sourceId,
+        },
+      );
       const nodeIds = desiredNodeIds(target);
       const sourceNodeIds = new Set(desiredNodeIds(source));
       if (sourceNodeIds.size === nodeIds.length && nodeIds.every((nodeId) => sourceNodeIds.has(nodeId)))

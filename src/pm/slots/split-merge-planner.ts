@@ -16,7 +16,7 @@ import { remainingSlotChanges } from './split-merge-progress.js';
 import { addSplits, chooseSplits, completeFinishedSplits, type LeadersView } from './splits.js';
 
 export class SplitMergePlanner implements Planner {
-  readonly failureMessage = 'slots are not split or merged yet';
+  readonly failureMessage = 'cannot advance slot splits or merges yet; will retry';
   readonly isUrgent = true;
   /** The last state found to have no split or merge. `next` runs at each report of a node, and this saves it a scan of all tables. */
   private idleState: State | undefined;

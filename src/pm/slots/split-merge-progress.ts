@@ -20,6 +20,6 @@ export function supportsSplits(state: State): boolean {
 export function requireSplitSupport(state: State): void {
   if (supportsSplits(state)) return;
   const reason =
-    'slots can be split and merged once all nodes are of a version that knows how: one that is older is registered';
+    'at least one registered node runs a version that cannot split or merge slots; upgrade all nodes first';
   throw new PmError('FAILED_PRECONDITION', reason);
 }

@@ -47,28 +47,30 @@ export function planSplit(
   const { groupId } = requireSlot(state, name, slot);
   const table = findTable(state, name)!;
   if (splittingOrMergingGroups(table).has(groupId))
-    reject(`slot ${slot} of ${name} is being split or merged already`);
+    reject(`slot ${slot} of table ${name} is already being split or merged`);
   const requested = isByRange(table) ? splitPoint.key : splitPoint.hashSlot;
   if (requested === undefined && splitPoint.key !== undefined)
-    reject(`slots of ${name} are split at hash slots: ${formatPosition(splitPoint.key)} is none`);
+    reject(
+      `table ${name} is hash-partitioned, so the split point must be a hash slot number, not ${formatPosition(splitPoint.key)}`,
+    );
   if (isByRange(table) && (splitPoint.key?.length ?? 0) > SPLIT_KEY_BYTES_MAX)
-    reject(`slots are split before names of at most ${SPLIT_KEY_BYTES_MAX} bytes`);
+    reject(`a split key must not be longer than ${SPLIT_KEY_BYTES_MAX} bytes`);
   const splitKey = requested ?? findMidpoint(table, slot, view);
-  if (splitKey === undefined) reject(`slot ${slot} of ${name} ${noSplitKeyMessage(table)}`);
+  if (splitKey === undefined) reject(`slot ${slot} of table ${name} ${noSplitKeyMessage(table)}`);
   const { from, to } = intervalOf(table, slot);
   if (!isBefore(from, splitKey) || !isBefore(splitKey, to))
     reject(
-      `${formatPosition(splitKey)} is no place to split slot ${slot} of ${name}, which has ${formatInterval({ from, to })}`,
+      `cannot split slot ${slot} of table ${name} at ${formatPosition(splitKey)}: the split point must be strictly inside the slot's range (${formatInterval({ from, to })})`,
     );
   if (table.slots + (table.cuts?.length ?? 0) >= HASH_SLOTS)
-    reject(`table ${name} has as many slots as can be`);
+    reject(`table ${name} already has the maximum number of slots`);
   return addSplits(state, pinSlotCount(table), [{ groupId, at: splitKey }]);
 }
 
 function noSplitKeyMessage(table: TableInfo): string {
   return isByRange(table)
-    ? 'has no known place to split it yet: its leader looks for one every half a minute. Or name a key with --at'
-    : "has a single hash slot, which can't be split";
+    ? 'has no suggested split key yet; its leader searches for one every 30 seconds, so try again later or specify a key with --at'
+    : 'covers a single hash slot and cannot be split';
 }
 
 /** The place that halves the slot; undefined when there is none, or it isn't known. */
@@ -100,7 +102,10 @@ export function pinSlotCount({ chosenSlots: _previous, ...table }: TableInfo): T
 export function assertNotSplittingOrMerging(table: TableInfo, groupIds: readonly number[]): void {
   const changing = splittingOrMergingGroups(table);
   const isEachNew = new Set([...changing, ...groupIds]).size === changing.size + groupIds.length;
-  invariant(isEachNew, 'a slot is to be split or merged twice at a time', { table: table.name, groupIds });
+  invariant(isEachNew, 'a slot must not take part in two splits or merges at once', {
+    table: table.name,
+    groupIds,
+  });
 }
 
 export type SplitRequest = Pick<Cut, 'groupId' | 'at'>;

@@ -129,7 +129,7 @@ export class EmbeddedStore implements MetadataStore {
     const changes = this.map.plan(writes);
     const { revision } = this.map;
     if (changes.length > 0) await this.save(changes);
-    invariant(this.map.revision === revision, 'two transactions ran at once', {
+    invariant(this.map.revision === revision, 'two store transactions ran concurrently', {
       before: revision,
       now: this.map.revision,
     });
@@ -152,7 +152,7 @@ export class EmbeddedStore implements MetadataStore {
       }
       await batch.write({ sync: true });
     } catch (error) {
-      this.writeError = `metadata could not be written, restart PM when the disk is well: ${String(error)}`;
+      this.writeError = `failed to write the metadata (${String(error)}); fix the disk problem and restart PM`;
       this.env.log.error(this.writeError);
       throw new StoreError(this.writeError);
     }

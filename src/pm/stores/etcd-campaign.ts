@@ -66,7 +66,7 @@ export class EtcdCampaign implements Campaign {
     this.handlers.onLeader(holder?.value);
     if (this.electedRevision !== undefined && holder?.revision !== this.electedRevision) {
       if (holder === undefined || holder.revision > this.electedRevision)
-        this.loseLeadership('the leader key was taken away');
+        this.loseLeadership('the leader key in etcd was deleted or replaced');
     }
     this.attempt();
   }
@@ -77,7 +77,10 @@ export class EtcdCampaign implements Campaign {
     this.timer?.cancel();
     void this.tryOnce()
       .catch((error: unknown) => {
-        this.env.log.warn('campaign failed', { why: String(error), retryMs: this.retryMs });
+        this.env.log.warn('PM leader election attempt failed; will retry', {
+          why: String(error),
+          retryMs: this.retryMs,
+        });
         this.dropLease();
       })
       .finally(() => {
@@ -111,7 +114,7 @@ export class EtcdCampaign implements Campaign {
     lease.on('lost', (error) => {
       if (this.lease !== lease) return;
       this.lease = undefined;
-      this.loseLeadership(`lease lost: ${error.message}`);
+      this.loseLeadership(`etcd lease lost: ${error.message}`);
     });
     this.lease = lease;
     return lease;

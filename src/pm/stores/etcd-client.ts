@@ -31,9 +31,9 @@ const RECEIVE_BYTES_MAX = 64 * 1024 * 1024;
 const PERMANENT_ERRORS: readonly (readonly [pattern: RegExp, remedy: string])[] = [
   [
     /database space exceeded/,
-    'it has no space left and takes no writes: compact and defragment it, or raise --quota-backend-bytes, then etcdctl alarm disarm',
+    'the storage quota is exceeded and writes are rejected; compact and defragment etcd or raise --quota-backend-bytes, then run etcdctl alarm disarm',
   ],
-  [/request is too large/, 'the change is larger than it takes at once: raise its --max-request-bytes'],
+  [/request is too large/, "the change exceeds the maximum request size; raise etcd's --max-request-bytes"],
 ];
 
 /** Runs a call and turns any failure, also one thrown at once, into a StoreError. */

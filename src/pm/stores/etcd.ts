@@ -128,8 +128,8 @@ export class EtcdStore implements MetadataStore {
     } catch (error) {
       const { message } = error as Error;
       const reason = UNREACHABLE_PATTERN.test(message)
-        ? 'does not answer'
-        : `answers ${message.replace(/^etcd: /, '')}`;
+        ? 'is not responding'
+        : `returned an error: ${message.replace(/^etcd: /, '')}`;
       this.unavailableReason = `etcd at ${this.options.hosts.join(', ').replace(/https?:\/\//g, '')} ${reason}`;
       throw error;
     }

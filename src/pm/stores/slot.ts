@@ -60,7 +60,7 @@ export class SlotStore implements MetadataStore {
     private readonly slot: MetadataSlot,
     private readonly env: Env,
   ) {
-    invariant(slot.onChange === undefined, "two stores follow one manager's slot");
+    invariant(slot.onChange === undefined, 'the metadata slot is already in use by another store');
     this.watches = new WatchList(env);
     // Called when an entry was just applied or the leader has changed: nothing may be proposed in the middle of that.
     slot.onChange = () => {
@@ -72,7 +72,9 @@ export class SlotStore implements MetadataStore {
   }
 
   get unavailableReason(): string | undefined {
-    return this.slot.leaderAddress === undefined ? "the placement manager's slot has no leader" : undefined;
+    return this.slot.leaderAddress === undefined
+      ? "the placement manager's metadata slot has no leader"
+      : undefined;
   }
 
   async get(key: string): Promise<StoreRecord | undefined> {
@@ -115,9 +117,9 @@ export class SlotStore implements MetadataStore {
     // `atMs` is the least revision for this write. A new slot's revisions must exceed those of the slot it replaces, even if a clock was ahead.
     const atMs = Math.max(Math.floor(this.env.wallMs()), this.map.revision + 1);
     const outcome = await this.slot.propose({ atMs, compares: plainCompares, writes });
-    if (outcome.kind === 'unknown') throw new StoreError("the manager's slot has not answered yet");
+    if (outcome.kind === 'unknown') throw new StoreError('the metadata slot has not confirmed the write yet');
     if (outcome.kind === 'refused')
-      throw new StoreError(`the manager's slot refused: ${outcome.reason}`, outcome.isPermanent);
+      throw new StoreError(`the metadata slot rejected the write: ${outcome.reason}`, outcome.isPermanent);
     if (outcome.revision === COMPARE_FAILED) return { kind: 'conflict' };
     this.refresh();
     return { kind: 'committed', revision: outcome.revision };
@@ -125,7 +127,7 @@ export class SlotStore implements MetadataStore {
 
   private async catchUp(): Promise<void> {
     if (!(await this.slot.catchUp()))
-      throw new StoreError(this.unavailableReason ?? "the manager's slot does not answer");
+      throw new StoreError(this.unavailableReason ?? 'the metadata slot is not responding');
     this.refresh();
   }
 
@@ -160,7 +162,11 @@ export class SlotStore implements MetadataStore {
       const row = rows.get(name)!;
       const key = rowNameToRecordKey(name);
       deleted.delete(key);
-      invariant(decodeRevision(row) <= revision, 'a record is newer than its slot', { key, revision });
+      invariant(
+        decodeRevision(row) <= revision,
+        'record revision exceeds the revision of the metadata slot',
+        { key, revision },
+      );
       if (decodeRevision(row) !== this.map.get(key)?.revision)
         changes.push({ kind: 'put', record: { key, ...decodeRow(row) } });
     }
@@ -204,7 +210,7 @@ class SlotCampaign implements Campaign {
       this.term = leaderTerm;
       if (this.heldFence !== undefined) {
         this.heldFence = undefined;
-        this.handlers.onLost("this node leads the manager's slot no more");
+        this.handlers.onLost('this node is no longer the leader of the metadata slot');
       }
     }
     if (leaderTerm !== 0 && this.heldFence === undefined && !this.isCampaigning)
@@ -236,7 +242,7 @@ class SlotCampaign implements Campaign {
       this.reportLeader();
       this.handlers.onElected(this.heldFence);
     } catch (error) {
-      this.env.log.warn('not elected yet', { why: String(error) });
+      this.env.log.warn('PM leader election attempt failed; will retry', { why: String(error) });
     } finally {
       this.isCampaigning = false;
     }

@@ -109,7 +109,7 @@ export class PmClient {
         lastError = new AdminError(
           'UNAVAILABLE',
           tlsHint === undefined
-            ? `no PM answers at ${triedAddresses}`
+            ? `cannot reach a PM at ${triedAddresses}`
             : `the PM at ${addresses[index]} ${tlsHint}`,
         );
       }
@@ -244,12 +244,12 @@ function isConnectFailure(error: unknown): boolean {
 /** Advice for a connection failure that looks like a TLS mismatch; undefined for other failures. */
 function tlsMismatchHint(failure: string): string | undefined {
   const tlsFlags = '--tls-cert-file, --tls-key-file and --tls-ca-file';
-  if (/wrong version number/.test(failure)) return `speaks without TLS: leave out ${tlsFlags}`;
+  if (/wrong version number/.test(failure)) return `does not use TLS; omit ${tlsFlags}`;
   if (/certificate|altnames/i.test(failure))
-    return `and this command don't trust each other: look at ${tlsFlags}`;
+    return `could not be reached because certificate verification failed; check ${tlsFlags}`;
   // The connection ended before anything was received.
   return /Failed to connect|ECONNRESET|socket hang up/.test(failure)
-    ? `may want TLS: name ${tlsFlags}`
+    ? `may require TLS; specify ${tlsFlags}`
     : undefined;
 }
 
@@ -257,7 +257,7 @@ function toAdminError(error: unknown): AdminError {
   const code = error instanceof Error && 'code' in error && typeof error.code === 'number' ? error.code : 2;
   const isUnimplemented = code === grpcStatus.UNIMPLEMENTED;
   const message = isUnimplemented
-    ? "PM is of an earlier version, which can't do this: upgrade it"
+    ? 'PM runs an earlier version that does not support this operation; upgrade it'
     : grpcErrorMessage(error);
   return new AdminError(grpcStatus[code] ?? 'UNKNOWN', message);
 }

@@ -28,7 +28,7 @@ export function decodeClockMessage(bytes: Buffer): ClockMessage | undefined {
   if (bytes[0] !== CLOCK_TAG) return undefined;
   const input = new ByteReader(bytes.subarray(1));
   const kind = KINDS[input.u8()];
-  if (kind === undefined) throw new FormatError('a clock message of an unknown kind');
+  if (kind === undefined) throw new FormatError('unknown kind of clock message');
   if (kind === 'changed') return { kind };
   const sentMs = input.u64();
   return kind === 'probe' ? { kind, sentMs } : { kind, sentMs, wallMs: input.u64() };

@@ -40,7 +40,7 @@ export function encodeHeartbeat({ space, stopping, busyMs, times }: HeartbeatFra
 export function decodeHeartbeat(message: Buffer): HeartbeatFrame | undefined {
   if (message[0] !== HEARTBEAT_TAG) return undefined;
   const space = message[1];
-  if (space === undefined) throw new FormatError('a heartbeat without its disk space');
+  if (space === undefined) throw new FormatError('heartbeat is missing the disk space field');
   const input = new ByteReader(message.subarray(HEADER_BYTES));
   const times: SlotTime[] = [];
   while (input.remaining > 0) times.push({ groupId: input.varint(), timeMs: input.varint() });

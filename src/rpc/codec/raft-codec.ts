@@ -16,6 +16,7 @@
 
 import type { Configuration, Entry, MemberId, Message, SnapshotMetadata } from '../../raft/message.js';
 import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
+import { plural } from '../../util/plural.js';
 
 export interface GroupMessage {
   readonly groupId: number;
@@ -73,7 +74,7 @@ export function createRaftCodec(entriesCodec: EntriesCodec): RaftCodec {
     decodeFrames: (bytes) => {
       const reader = new ByteReader(bytes);
       const version = reader.u8();
-      if (version !== CODEC_VERSION) throw new FormatError(`Raft messages of version ${version}`);
+      if (version !== CODEC_VERSION) throw new FormatError(`unsupported Raft message version ${version}`);
       const frames: GroupMessage[] = [];
       while (reader.remaining > 0) frames.push(readMessage(reader, entriesCodec));
       return frames;
@@ -142,7 +143,7 @@ function readMessage(reader: ByteReader, entriesCodec: EntriesCodec): GroupMessa
   const groupId = reader.varint();
   const head = reader.u8();
   const kind = KINDS[head >> 1];
-  if (kind === undefined) throw new FormatError(`Raft message of kind ${head >> 1}`);
+  if (kind === undefined) throw new FormatError(`unknown Raft message kind ${head >> 1}`);
   const envelope = { from: reader.varint(), to: reader.varint(), term: reader.varint() };
   return { groupId, message: readBody(reader, kind, (head & 1) === 1, envelope, entriesCodec) };
 }
@@ -238,7 +239,8 @@ function readSnapshotMetadata(reader: ByteReader): SnapshotMetadata {
 function readMembers(reader: ByteReader): MemberId[] {
   const count = reader.varint();
   // Each member takes at least a byte, so a larger count is malformed. Check that before allocating.
-  if (count > reader.remaining) throw new FormatError(`${count} members in ${reader.remaining} bytes`);
+  if (count > reader.remaining)
+    throw new FormatError(`member count ${count} exceeds the remaining ${plural(reader.remaining, 'byte')}`);
   return Array.from({ length: count }, () => reader.varint());
 }
 
@@ -252,7 +254,7 @@ function writeFloat(writer: ByteWriter, value: number): void {
 
 function readFloat(reader: ByteReader): number {
   const value = reader.raw(8).readDoubleBE(0);
-  if (!Number.isFinite(value)) throw new FormatError(`time ${value}`);
+  if (!Number.isFinite(value)) throw new FormatError(`invalid timestamp ${value}`);
   return value;
 }
 

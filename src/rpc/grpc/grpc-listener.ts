@@ -108,7 +108,7 @@ function describeListenError(error: unknown): string {
   const { code, message } = error as NodeJS.ErrnoException;
   switch (code) {
     case 'EADDRINUSE':
-      return 'the address is in use (EADDRINUSE)';
+      return 'the address is already in use (EADDRINUSE)';
     case 'EADDRNOTAVAIL':
       return 'no such address on this machine (EADDRNOTAVAIL)';
     case 'EACCES':

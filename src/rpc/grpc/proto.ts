@@ -28,6 +28,6 @@ export function loadProto(...files: readonly string[]): PackageDefinition {
 export function serviceDefinition(loaded: PackageDefinition, fullName: string): ServiceDefinition {
   const service = loaded[fullName];
   if (service === undefined || 'format' in service)
-    throw new Error(`no service ${fullName} in the loaded files`);
+    throw new Error(`service ${fullName} is not defined in the loaded .proto files`);
   return service as ServiceDefinition;
 }

@@ -12,7 +12,7 @@ export function probePort(host: string, port: number): Promise<string | undefine
       resolve(reason);
     };
     socket.once('connect', () => end(undefined));
-    socket.once('timeout', () => end(`no answer within ${PROBE_TIMEOUT_MS} ms`));
+    socket.once('timeout', () => end(`connection timed out after ${PROBE_TIMEOUT_MS} ms`));
     socket.once('error', (error: NodeJS.ErrnoException) => end(error.code ?? error.message));
   });
 }

@@ -145,7 +145,7 @@ export class GrpcPlacementClient implements PlacementClient {
   follow(address: string, epoch = 0): void {
     if (this.closed || (this.isUp && (address === this.sessionAddress || epoch <= this.topology!.epoch)))
       return;
-    if (this.announcedAddress !== address) this.options.env.log.info('PM says where it is', { address });
+    if (this.announcedAddress !== address) this.options.env.log.info('PM announced its address', { address });
     this.announcedAddress = address;
     if (this.isUp) this.fail(this.address, new Error(`the PM at ${address} has newer metadata`));
     if (this.channel !== undefined) return;
@@ -164,12 +164,12 @@ export class GrpcPlacementClient implements PlacementClient {
       if (untilMs <= nowMs) this.avoidedUntilMs.delete(other);
     this.avoidedUntilMs.set(address, nowMs + AVOID_DURATION_MS);
     if (this.channel !== undefined && this.address === address)
-      this.fail(address, new Error('its node is silent'));
+      this.fail(address, new Error('the node that runs this PM is not responding'));
   }
 
   private async call<Response>(method: string, request: object): Promise<Response> {
     const { channel, isUp, options } = this;
-    if (channel === undefined || !isUp) throw new Error('no placement manager can be reached');
+    if (channel === undefined || !isUp) throw new Error('no placement manager is reachable');
     try {
       return await channel.unary<Response>(method, request, options.env.wallMs() + CALL_TIMEOUT_MS);
     } catch (error) {
@@ -250,7 +250,11 @@ export class GrpcPlacementClient implements PlacementClient {
     session.on('data', (message: SessionResponse) => {
       if (!isCurrent()) return;
       if (this.matchesSessionEpoch(message)) this.handleMessage(message);
-      else this.fail(address, new Error('PM sent a change of a topology that was not sent before'));
+      else
+        this.fail(
+          address,
+          new Error('PM sent a topology change that does not apply to the current topology'),
+        );
     });
     session.on('error', (error) => {
       if (isCurrent()) this.fail(address, error);
@@ -261,7 +265,8 @@ export class GrpcPlacementClient implements PlacementClient {
     const { registrationKey } = this.options;
     session.write({ hello: { ...this.identity!, registrationKey, takesChanges: true } });
     this.timer = this.options.env.after(FIRST_TOPOLOGY_TIMEOUT_MS, () => {
-      if (isCurrent() && !this.isUp) this.fail(address, new Error('no topology came'));
+      if (isCurrent() && !this.isUp)
+        this.fail(address, new Error('timed out waiting for the first topology'));
     });
   }
 

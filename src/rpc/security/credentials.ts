@@ -127,7 +127,7 @@ export function loadSecurityFromSettings(keys: SecuritySettings): Security {
   }
   if (certFile === undefined && keyFile === undefined && caFile === undefined)
     return loadSecurity({ clusterToken });
-  throw new Error('tls-cert-file, tls-key-file and tls-ca-file go together: set all three or none');
+  throw new Error('tls-cert-file, tls-key-file and tls-ca-file must be set together: set all three or none');
 }
 
 /**
@@ -137,7 +137,7 @@ export function loadSecurityFromSettings(keys: SecuritySettings): Security {
 export function requireSafeListen(security: Security, host: string, portName: string): void {
   if (security.requiresAuth || isLoopback(host)) return;
   throw new Error(
-    `${portName} would be open to the network on ${host}: set cluster-token or tls (certFile, keyFile, caFile), or listen on 127.0.0.1`,
+    `${portName} would accept unauthenticated connections on ${host}: set cluster-token or tls (certFile, keyFile, caFile), or listen on 127.0.0.1`,
   );
 }
 
@@ -164,7 +164,7 @@ function parseTokens(text: string): readonly string[] {
       'cluster-token must be one or more printable ASCII characters without spaces (its value is not shown)',
     );
   if (tokens.length > TOKENS_MAX)
-    throw new Error(`cluster-token: ${tokens.length} lines, expected one, or two while it is being changed`);
+    throw new Error(`cluster-token has ${tokens.length} lines; expected one, or two during a token rotation`);
   return tokens;
 }
 
@@ -203,7 +203,9 @@ function mutualTls(identity: TlsIdentity, files: TlsFiles): TransportSecurity {
       certificateEndsMs: Date.parse(new X509Certificate(cert).validTo),
     };
   } catch (error) {
-    throw new Error(`tls: ${files.certFile} and ${files.keyFile} don't serve: ${(error as Error).message}`);
+    throw new Error(
+      `tls: cannot use the certificate ${files.certFile} with the key ${files.keyFile}: ${(error as Error).message}`,
+    );
   }
 }
 

@@ -33,7 +33,7 @@ export function watchSecretFiles(files: SecretFiles, security: Security, env: En
 }
 
 function watchToken(file: string, security: Security, env: Env): () => void {
-  return pollFile(env, 'the cluster token stays as it was', file, async () => {
+  return pollFile(env, 'cannot reload the cluster token; keeping the current one', file, async () => {
     const text = decodeText(await readFile(file)).trim();
     if (security.renewToken(text))
       env.log.info('cluster token changed', { file, tokens: tokenFingerprints(text) });
@@ -46,7 +46,7 @@ function watchCertificates(
   env: Env,
 ): () => void {
   const read = async (file: string): Promise<Buffer> => Buffer.from(decodeText(await readFile(file)));
-  return pollFile(env, 'the certificates stay as they were', files.cert, async () => {
+  return pollFile(env, 'cannot reload the certificates; keeping the current ones', files.cert, async () => {
     const [ca, cert, key] = await Promise.all([read(files.ca), read(files.cert), read(files.key)]);
     if (!security.renewCertificates({ ca, cert, key })) return;
     env.log.info('certificates changed', { file: files.cert, until: new X509Certificate(cert).validTo });

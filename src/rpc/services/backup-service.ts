@@ -128,7 +128,7 @@ export class RemoteSlotReader implements SlotReader {
       const { code } = error as { readonly code?: number };
       if (code === status.UNIMPLEMENTED)
         throw new Error(
-          `the node at ${this.address} is of an earlier version, which has no backups: upgrade all nodes first`,
+          `the node at ${this.address} runs an earlier version that does not support backups; upgrade all nodes first`,
         );
       const message = grpcErrorMessage(error);
       // Any other node would answer the same.

@@ -38,7 +38,7 @@ export function topologyHandlers(
   followPm: (address: string, epoch: number) => void = () => {},
   /** Rejects with the reason if the node can't start a manager. */
   beginManager: (topology: Topology) => Promise<void> = async () => {
-    throw new Error('the node carries no manager');
+    throw new Error('the node does not run a built-in PM');
   },
 ): UntypedServiceImplementation {
   const handleGetTopology: handleUnaryCall<object, Response> = (call, callback) => {

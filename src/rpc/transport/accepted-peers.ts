@@ -68,7 +68,10 @@ export class AcceptedPeers {
     const { identity, security, boots } = this.options;
     const checked = validateCallerHello(call.metadata, identity, security, boots);
     if (checked.kind === 'refused') {
-      this.options.env.log.warn('call refused', { from: call.getPeer(), why: checked.rejection.details });
+      this.options.env.log.warn('rejected incoming peer call', {
+        from: call.getPeer(),
+        why: checked.rejection.details,
+      });
       endWithStatus(call, checked.rejection);
       return;
     }
@@ -115,7 +118,7 @@ export class AcceptedPeers {
       return current.isLive ? current : aborted('this connection has ended');
     }
     if (current !== undefined && isOlderConnection(hello.connection, current.id))
-      return aborted('a newer connection stands');
+      return aborted('a newer connection already exists');
     if (current === undefined && !this.ensureCapacity()) {
       return { code: status.RESOURCE_EXHAUSTED, details: 'too many peers' };
     }
@@ -160,14 +163,14 @@ class AcceptedConnection {
 
   add(method: PeerMethodName, call: PeerCall): void {
     if (this.calls.has(method)) {
-      endWithStatus(call, aborted(`${method} is open already`));
+      endWithStatus(call, aborted(`the ${method} stream is already open`));
       return;
     }
     this.calls.set(method, call);
     const responseKind = RESPONSE_STREAM_BY_METHOD[method];
     if (responseKind !== undefined) this.writers.set(responseKind, this.createWriter(responseKind, call));
     call.on('data', (frames: Frames) => this.onFrames(REQUEST_STREAM_BY_METHOD[method], frames));
-    call.on('end', () => this.end('ended by the peer', status.CANCELLED));
+    call.on('end', () => this.end('closed by the peer', status.CANCELLED));
     call.on('cancelled', () => this.end('broken', status.CANCELLED));
     call.sendMetadata(createHelloReply(this.options.identity, this.hello));
     if (method === 'Control') this.sendRunMark();

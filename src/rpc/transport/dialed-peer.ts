@@ -204,7 +204,9 @@ class Connection {
       request: this.createWriter('request', forwardStream),
       snapshot: this.createWriter('snapshot', snapshotStream),
     };
-    this.deadline = options.env.after(options.limits.connectTimeoutMs, () => this.fail('no answer in time'));
+    this.deadline = options.env.after(options.limits.connectTimeoutMs, () =>
+      this.fail('connection attempt timed out'),
+    );
   }
 
   get isUp(): boolean {
@@ -218,7 +220,7 @@ class Connection {
     // The lane takes nothing more from here on, so that no later message follows the gap.
     if (streamKind === 'control') {
       this.writers.control.close();
-      this.options.env.defer(() => this.fail('control lane is full'));
+      this.options.env.defer(() => this.fail('the send queue of the control stream is full'));
     }
     return false;
   }
@@ -282,7 +284,7 @@ class Connection {
       if (error.code === status.DATA_LOSS) this.options.onOutdated(describeError(error));
       this.fail(describeError(error));
     });
-    stream.on('end', () => this.fail('ended by the peer'));
+    stream.on('end', () => this.fail('closed by the peer'));
     return stream;
   }
 

@@ -10,6 +10,7 @@
  */
 import type { MethodDefinition } from '@grpc/grpc-js';
 import { FormatError } from '../../util/bytes.js';
+import { plural } from '../../util/plural.js';
 
 /** Field 1, wire type 2 (length-delimited). */
 const FRAMES_TAG = 0x0a;
@@ -50,14 +51,15 @@ interface Cursor {
 
 function readBytes(cursor: Cursor, length: number): Buffer {
   const end = cursor.at + length;
-  if (end > cursor.message.length) throw new FormatError(`field of ${length} bytes runs past its message`);
+  if (end > cursor.message.length)
+    throw new FormatError(`field of ${plural(length, 'byte')} extends beyond the end of the message`);
   const bytes = cursor.message.subarray(cursor.at, end);
   cursor.at = end;
   return bytes;
 }
 
 function skipField(cursor: Cursor, tag: number): void {
-  if (tag < 8) throw new FormatError(`field number 0`);
+  if (tag < 8) throw new FormatError('invalid protobuf field number 0');
   switch (tag % 8) {
     case 0:
       readVarint(cursor);
@@ -72,7 +74,7 @@ function skipField(cursor: Cursor, tag: number): void {
       readBytes(cursor, 4);
       return;
     default:
-      throw new FormatError(`wire type ${tag % 8}`);
+      throw new FormatError(`unsupported protobuf wire type ${tag % 8}`);
   }
 }
 

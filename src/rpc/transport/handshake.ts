@@ -95,7 +95,8 @@ export function validateCallerHello(
   }
   const hello = readHello(metadata, identity);
   if (typeof hello === 'string') return preconditionFailed(hello);
-  if (hello.nodeId === identity.nodeId) return preconditionFailed(`node ${hello.nodeId} is myself`);
+  if (hello.nodeId === identity.nodeId)
+    return preconditionFailed(`the caller has this node's own ID, ${hello.nodeId}`);
   // Refuse a call that is meant for another node: it would replace the caller's live connection here. Earlier versions send no `to`.
   const to = metadataText(metadata, METADATA_KEYS.to);
   if (to !== '' && to !== String(identity.nodeId))
@@ -129,11 +130,11 @@ export function validateHelloReply(
 function readHello(metadata: Metadata, identity: PeerIdentity): Hello | string {
   const protocol = metadataText(metadata, METADATA_KEYS.protocol);
   if (protocol !== String(PEER_PROTOCOL_VERSION)) {
-    return `peer protocol ${protocol || 'unknown'}, want ${PEER_PROTOCOL_VERSION}`;
+    return `peer protocol version mismatch: got ${protocol || 'unknown'}, expected ${PEER_PROTOCOL_VERSION}`;
   }
   const clusterId = metadataText(metadata, METADATA_KEYS.clusterId);
   if (clusterId !== identity.clusterId)
-    return `cluster ${clusterId || 'unknown'}, this is ${identity.clusterId}`;
+    return `cluster ID mismatch: got ${clusterId || 'unknown'}, expected ${identity.clusterId}`;
   const nodeId = Number(metadataText(metadata, METADATA_KEYS.nodeId));
   const connection = /^([0-9a-f]{1,32})\.(\d{1,15})$/.exec(metadataText(metadata, METADATA_KEYS.connection));
   if (!Number.isSafeInteger(nodeId) || nodeId <= 0 || connection === null) return 'malformed hello';
@@ -156,7 +157,7 @@ function readLocation(metadata: Metadata, nodeId: NodeId, bootNumber: number): N
 }
 
 function wrongNodeMessage(actual: NodeId, expected: NodeId | string): string {
-  return `node ${actual} answers at the address of node ${expected}`;
+  return `expected node ${expected} at this address, but found node ${actual}`;
 }
 
 function preconditionFailed(details: string) {

@@ -23,7 +23,7 @@ export class KnownBoots {
       boot.number <= (this.latestBoots.get(nodeId)?.number ?? 0)
     )
       return undefined;
-    return `start ${connected.number} of node ${nodeId} is still connected, so its start ${boot.number} may be a clone`;
+    return `boot ${connected.number} of node ${nodeId} is still connected, so its boot ${boot.number} may be a clone`;
   }
 
   /** Why the peer is refused. Undefined if it is accepted, and its start is then remembered. A peer of an earlier version names no start. */
@@ -36,8 +36,8 @@ export class KnownBoots {
       return undefined;
     }
     if (boot.number === latest.number && boot.id === latest.id) return undefined;
-    const copyKind = boot.number < latest.number ? 'an older copy' : 'another copy';
-    return `node ${nodeId} speaks for ${copyKind} of its data folder: start ${boot.number}, its start ${latest.number} is known here`;
+    const copyKind = boot.number < latest.number ? 'an older copy' : 'a different copy';
+    return `node ${nodeId} is running on ${copyKind} of its data directory: it reports boot ${boot.number}, but its boot ${latest.number} is already known`;
   }
 
   setRemoved(nodeIds: readonly NodeId[]): void {
@@ -53,5 +53,5 @@ export class KnownBoots {
 
 /** The message for a process that was started from a copy of a running node's data directory. */
 export function formatCloneRejection(nodeId: NodeId, name: string, address: string): string {
-  return `node ${nodeId} (${name}) is already running at ${address}, and this data directory is a clone of its own. To add this machine, join with an empty data directory`;
+  return `node ${nodeId} (${name}) is already running at ${address}, and this data directory is a clone of that node's. To add this machine, join with an empty data directory`;
 }

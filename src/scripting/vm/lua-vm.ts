@@ -155,7 +155,9 @@ export class LuaVm {
 
   /** A C string, valid until the next one is made. */
   cString(text: string): number {
-    invariant(text.length <= C_STRING_BYTES_MAX, 'a name is too long for the VM', { text });
+    invariant(text.length <= C_STRING_BYTES_MAX, 'string is too long for the C string buffer of the Lua VM', {
+      text,
+    });
     this.writeText(text, C_STRING_AT);
     this.memory[C_STRING_AT + text.length] = 0;
     return C_STRING_AT;
@@ -274,7 +276,8 @@ export class LuaVm {
     for (const { module: from, name } of Module.imports(module)) {
       imports[from] ??= {};
       imports[from][name] =
-        implementations[name] ?? (() => invariant(false, 'Lua asks for the world', { name }));
+        implementations[name] ??
+        (() => invariant(false, 'the Lua VM called an unsupported import', { name }));
     }
     return imports;
   }
@@ -300,7 +303,7 @@ export class LuaVm {
     const { memory } = this.lua;
     const wanted = Math.min(this.bytesMax, Math.max(bytes, memory.buffer.byteLength + GROW_BYTES_MIN));
     const pages = Math.ceil((wanted - memory.buffer.byteLength) / PAGE_BYTES);
-    orFatal('no memory for a script that other replicas run', () => memory.grow(pages));
+    orFatal('failed to allocate memory for a replicated script', () => memory.grow(pages));
     this.refreshViews();
     return 1;
   }
@@ -331,5 +334,5 @@ const STARTUP_FUEL = 2_000_000_000;
 const BYTES_PER_STEP = 32;
 
 function unreachable(): never {
-  return invariant(false, 'a Lua error came back') as never;
+  return invariant(false, 'a call that raises a Lua error returned') as never;
 }

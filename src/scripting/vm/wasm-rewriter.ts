@@ -132,7 +132,7 @@ function countImportedFunctions(content: Uint8Array): number {
   for (let remaining = input.unsigned(); remaining > 0; remaining--) {
     input.skip(input.unsigned());
     input.skip(input.unsigned());
-    invariant(input.byte() === 0, 'the module imports something else than functions');
+    invariant(input.byte() === 0, 'the WebAssembly module has an import that is not a function');
     input.unsigned();
     functions++;
   }

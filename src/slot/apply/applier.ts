@@ -182,7 +182,10 @@ export class Applier<R> {
   private settleFirst(): void {
     const entry = this.committed.shift()!;
     const { settledIndex } = this;
-    invariant(entry.index === settledIndex + 1, 'committed out of order', { settledIndex, got: entry.index });
+    invariant(entry.index === settledIndex + 1, 'entry committed out of order', {
+      settledIndex,
+      got: entry.index,
+    });
     this.settledIndex = entry.index;
     this.settledTerm = entry.term;
     this.deps.onEntrySettled(entry);
@@ -215,7 +218,7 @@ export class Applier<R> {
     this.loading = false;
     // The state may have been replaced again meanwhile.
     if (this.index + 1 === from && this.isCatchingUp) {
-      invariant(entries[0]?.index === from, 'a settled entry is not in the log', { from });
+      invariant(entries[0]?.index === from, 'settled entry is missing from the log', { from });
       this.replayed = new Queue(entries.filter(({ index }) => index <= this.settledIndex));
     }
     this.deps.wake();
@@ -246,8 +249,10 @@ export class Applier<R> {
   private failOnUnknownFeatureLevel(index: number, level: number): false {
     // From now on nothing is applied.
     this.loading = true;
-    const detail = `entry ${index} is of feature level ${level}, this build knows ${FEATURE_LEVEL}`;
-    this.deps.fatal(new Error(`${detail}: start this node with the newer version that the cluster runs`));
+    const detail = `log entry ${index} requires feature level ${level}, but this build supports only up to ${FEATURE_LEVEL}`;
+    this.deps.fatal(
+      new Error(`${detail}; restart this node with the newer version that the cluster is running`),
+    );
     return false;
   }
 
@@ -268,7 +273,7 @@ export class Applier<R> {
 
   private finishEntry(entry: BinlogEntry): void {
     const { index, term } = entry;
-    invariant(index === this.index + 1, 'applied out of order', { at: this.index, got: index });
+    invariant(index === this.index + 1, 'entry applied out of order', { at: this.index, got: index });
     const execution = this.current?.execution;
     if (execution !== undefined) this.loader.release(execution);
     this.current = undefined;

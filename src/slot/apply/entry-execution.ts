@@ -164,7 +164,10 @@ export class EntryExecution<R> {
     const removed = txn.removeExpiredFields(fromKeyName(name), this.fieldsLeft);
     txn.commit(false);
     const { fieldsLeft } = this;
-    invariant(removed <= fieldsLeft, 'an entry removes more fields than it may', { removed, fieldsLeft });
+    invariant(removed <= fieldsLeft, 'entry removed more expired hash fields than its limit', {
+      removed,
+      fieldsLeft,
+    });
     this.fieldsLeft -= removed;
     this.expiredFields += removed;
     if (removed > 0) this.notify(name, 'h', 'hexpired');
@@ -208,7 +211,10 @@ export class EntryExecution<R> {
     }
     const replies = this.executeBody(body);
     if (body.kind !== 'step' && replies.length !== body.commands.length)
-      invariant(false, 'commands and replies differ in number', { index: this.index, group: this.bodyIndex });
+      invariant(false, 'number of replies does not match number of commands', {
+        index: this.index,
+        group: this.bodyIndex,
+      });
     this.replies[this.bodyIndex] = replies;
     this.commandsBefore += replies.length;
     this.bodyIndex++;
@@ -222,7 +228,7 @@ export class EntryExecution<R> {
     for (const key of keysOfBody(body, this.stateMachine)) {
       if (ownership.mergeTarget === undefined && containsKey(range, key)) continue;
       const fields = { groupId: options.groupId, index: this.index, range: formatInterval(range) };
-      invariant(false, 'a log entry names a key that the slot does not own', fields);
+      invariant(false, 'log entry contains a key that the slot does not own', fields);
     }
   }
 

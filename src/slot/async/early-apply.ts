@@ -150,7 +150,7 @@ export class EarlyApply {
     const { meta } = stored ?? {};
     const { settledIndex } = applier;
     const index = meta?.appliedIndex ?? 0;
-    invariant(index <= settledIndex, 'a checkpoint has uncommitted entries', { index, settledIndex });
+    invariant(index <= settledIndex, 'checkpoint contains uncommitted entries', { index, settledIndex });
     freezer.drop();
     state.replace(stored?.stateId ?? state.allocateStateId(), meta?.keys ?? 0, resident);
     clock.onRollback(meta?.timeMs ?? 0);

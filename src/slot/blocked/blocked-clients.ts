@@ -167,7 +167,7 @@ export class BlockedClients<R> {
     existing: BlockedClient<R> | undefined,
   ): BlockedClient<R> {
     const { body } = request;
-    invariant(body.kind !== 'step', 'a step waits for nothing to come');
+    invariant(body.kind !== 'step', 'an internal command cannot block');
     const [argv] = body.commands;
     const target = this.blockingRules.targetOf(argv!);
     const client: BlockedClient<R> = {
@@ -192,7 +192,7 @@ export class BlockedClients<R> {
     if (this.clients.get(client.id) !== client)
       return request.done(outcome.kind === 'done' ? NOT_LEADER : outcome);
     const { target, id, state } = client;
-    invariant(state === 'looking', 'a client has moved on before its read ended', { id, state });
+    invariant(state === 'looking', 'blocked client changed state before its read completed', { id, state });
     const hasElement = outcome.kind === 'done' && !this.blockingRules.isEmptyReply(outcome.replies[0]!);
     if (outcome.kind !== 'done' || (hasElement && target.isRead)) {
       this.removeClient(client);
@@ -338,7 +338,7 @@ export class BlockedClients<R> {
         return;
       }
       const { id, state } = client;
-      invariant(state === 'woken', 'a client times out that is not woken', { id, state });
+      invariant(state === 'woken', 'wake timeout fired for a client that was not woken', { id, state });
       this.woken.delete(client);
       if (client.isNotified) this.removeClient(client);
       else this.requeue(client);

@@ -30,7 +30,7 @@ export class WaitQueue<Client extends QueuedClient> {
   add(client: Client): void {
     const index = this.positionOf(client);
     const { order } = client;
-    invariant(this.clients[index]?.order !== order, 'a client stands in a line twice', {
+    invariant(this.clients[index]?.order !== order, 'client was added to a wait queue twice', {
       order,
       place: index,
     });

@@ -70,7 +70,7 @@ export class RootSwitch implements EngineBatch {
     yield { kind: 'put', key: metaKey(stateId), value: encodeMeta(meta) };
     yield { kind: 'put', key: nodeKey('state', replicaId), value: u32(stateId) };
     for (const id of frozen.abandonedStateIds) {
-      invariant(id !== stateId, 'a checkpoint marks its own state as garbage', { replicaId, stateId });
+      invariant(id !== stateId, 'checkpoint would mark its own state as garbage', { replicaId, stateId });
       yield { kind: 'put', key: nodeKey('garbage', id), value: Buffer.alloc(0) };
     }
   }

@@ -70,7 +70,7 @@ export class Freezer {
     // While settled entries are applied again after a rollback, the host's configuration is that of a later index.
     if (applier.isMidEntry || applier.isCatchingUp) return undefined;
     const { index } = applier;
-    invariant(index >= durableIndex, 'a state is older than its checkpoint', { index, durableIndex });
+    invariant(index >= durableIndex, 'applied index is behind the last checkpoint', { index, durableIndex });
     if (index === durableIndex && !state.hasUnwritten) return undefined;
     const meta = {
       appliedIndex: applier.index,

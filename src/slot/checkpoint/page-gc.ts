@@ -206,7 +206,7 @@ class DeleteBatcher {
   /** Adds pages, at most as many as there is `room`. False when no steps are left: then none of the last step's pages was removed. */
   async add(pages: readonly Buffer[]): Promise<boolean> {
     const { capacity } = this;
-    invariant(pages.length <= capacity, 'a step of reclaiming is overfull', {
+    invariant(pages.length <= capacity, 'page garbage collection step exceeds its size limit', {
       pages: pages.length,
       room: capacity,
     });

@@ -69,7 +69,9 @@ export class StateGc {
       readNextRows(rows, ROWS_PER_STEP, (key) => ({ kind: 'delete', key }));
     let batch = await nextBatch();
     while (batch.length > 0 && (await mayContinue())) {
-      invariant(!this.reserved.has(stateId), 'a state is cleared that a snapshot is written to', { stateId });
+      invariant(!this.reserved.has(stateId), 'garbage collecting a state that is reserved for a snapshot', {
+        stateId,
+      });
       // Synced: the marker, which goes last, may not vanish before what it marks, and LevelDB promises that of no unsynced batch.
       await this.engine.write(batch, { sync: true });
       batch = await nextBatch();

@@ -16,7 +16,10 @@ export function rootSwitchWrites(
   stateId: number,
   obsoleteStateIds: readonly number[],
 ): readonly EngineWrite[] {
-  invariant(!obsoleteStateIds.includes(stateId), 'a state would replace itself', { replicaId, stateId });
+  invariant(!obsoleteStateIds.includes(stateId), 'new state is also listed as obsolete', {
+    replicaId,
+    stateId,
+  });
   return [
     { kind: 'put', key: nodeKey('state', replicaId), value: u32(stateId) },
     { kind: 'delete', key: nodeKey('garbage', stateId) },
@@ -34,7 +37,8 @@ export function encodeSnapshotRecord(stateId: number): Buffer {
 export function decodeSnapshotRecord(payload: Buffer): number {
   const input = new ByteReader(payload);
   const version = input.u8();
-  if (version !== SNAPSHOT_RECORD_VERSION) throw new FormatError(`snapshot mark version ${version}`);
+  if (version !== SNAPSHOT_RECORD_VERSION)
+    throw new FormatError(`unsupported snapshot record version ${version}`);
   const stateId = input.u32();
   input.end();
   return stateId;

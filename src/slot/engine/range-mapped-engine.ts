@@ -159,7 +159,7 @@ export class RangeMappedEngine implements ViewableEngine {
 
   private readonly keyForWrite = (key: Buffer): Buffer => {
     const physicalKey = this.physicalKeyOf(key);
-    invariant(physicalKey !== undefined, 'a row of another state', { key });
+    invariant(physicalKey !== undefined, 'write to a row that belongs to another state', { key });
     return physicalKey;
   };
 

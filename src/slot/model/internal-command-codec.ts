@@ -119,7 +119,7 @@ export function decodeInternalCommand(argv: Argv): InternalCommand {
   const input = new ArgReader(argv);
   const name = input.next().toString('latin1', 1);
   const command = DECODERS.get(name)?.(input);
-  if (command === undefined) throw new FormatError(`step ${JSON.stringify(name)}`);
+  if (command === undefined) throw new FormatError(`unknown internal command ${JSON.stringify(name)}`);
   input.end();
   return command;
 }
@@ -193,7 +193,7 @@ function decodeLockCommand(input: ArgReader): InternalCommand {
   const options = LOCK_OPTIONS.exec(input.text());
   const keys = input.remaining();
   const shared = Number(options?.[2] ?? 0);
-  if (options === null || shared > keys.length) throw new FormatError('terms of a lock');
+  if (options === null || shared > keys.length) throw new FormatError('invalid options in lock command');
   const exclusive = keys.length - shared;
   return {
     ...{ kind: 'lock', txnId, waits: options[1] === '1' },
@@ -206,7 +206,8 @@ export function encodeParticipantWriteSets(participants: readonly ParticipantWri
 }
 
 export function decodeParticipantWriteSets(args: Argv): readonly ParticipantWriteSet[] {
-  if (args.length % 2 === 1) throw new FormatError('effects of a unit');
+  if (args.length % 2 === 1)
+    throw new FormatError('participant write sets must be pairs of group id and write set');
   const participants: ParticipantWriteSet[] = [];
   for (let at = 0; at < args.length; at += 2)
     participants.push({ groupId: parseNumber(args[at]!), writeSet: args[at + 1]! });
@@ -217,7 +218,7 @@ function decodeMetadataTxn(arg: Buffer): MetadataTxn {
   try {
     return JSON.parse(arg.toString()) as MetadataTxn;
   } catch (error) {
-    throw new FormatError(`a transaction on metadata: ${(error as Error).message}`);
+    throw new FormatError(`invalid metadata transaction: ${(error as Error).message}`);
   }
 }
 
@@ -237,7 +238,8 @@ function latin1(text: string): Buffer {
 
 function parseNumber(arg: Buffer): number {
   const text = arg.toString('latin1');
-  if (!/^\d{1,16}$/.test(text)) throw new FormatError(`number ${JSON.stringify(text)} of a step`);
+  if (!/^\d{1,16}$/.test(text))
+    throw new FormatError(`invalid number ${JSON.stringify(text)} in internal command`);
   return Number(text);
 }
 
@@ -259,7 +261,7 @@ class ArgReader {
 
   next(): Buffer {
     const arg = this.argv[this.at++];
-    if (arg === undefined) throw new FormatError('a step without all that belongs to it');
+    if (arg === undefined) throw new FormatError('internal command has too few arguments');
     return arg;
   }
 
@@ -290,6 +292,6 @@ class ArgReader {
   }
 
   end(): void {
-    if (this.hasMore) throw new FormatError('a step with more than belongs to it');
+    if (this.hasMore) throw new FormatError('internal command has too many arguments');
   }
 }

@@ -62,7 +62,7 @@ export class LockTable<Owner> {
     const current = this.owners.get(name);
     if (current instanceof Holders) current.delete(owner);
     else if (current !== owner)
-      invariant(false, 'a key is released that has another owner, or none', { name });
+      invariant(false, 'released a key lock that the owner does not hold', { name });
     if (!(current instanceof Holders) || current.all.size === 0) this.owners.delete(name);
   }
 }

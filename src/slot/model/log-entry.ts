@@ -40,7 +40,8 @@ export function encodeEntry(entry: CommandEntry): Buffer {
 export function decodeEntry(bytes: Buffer): CommandEntry {
   const input = new ByteReader(bytes);
   const version = input.u8();
-  if (version !== ENTRY_VERSION) throw new FormatError(`entry version ${version}, known is ${ENTRY_VERSION}`);
+  if (version !== ENTRY_VERSION)
+    throw new FormatError(`unsupported log entry version ${version}; expected ${ENTRY_VERSION}`);
   const featureLevel = input.varint();
   const timeMs = input.u64();
   const seedHigh = input.u32();
@@ -86,6 +87,6 @@ function maxEncodedBytesOfAll(bodies: readonly RequestBody[]): number {
 
 function decodeRequestBody(input: ByteReader): RequestBody {
   const kind = input.u8();
-  if (kind > 1) throw new FormatError(`group kind ${kind}`);
+  if (kind > 1) throw new FormatError(`unknown request body kind ${kind}`);
   return bodyFromCommands(kind === 1 ? 'atomic' : 'lone', decodeList(input, decodeArgv));
 }

@@ -52,8 +52,8 @@ export function lostAckedEntryError(
   acknowledged: Index,
   { lastIndex, term }: { lastIndex: Index; term: number },
 ): CorruptionError {
-  const detail = `the leader of term ${term} has seen entry ${acknowledged} acknowledged here`;
-  return new CorruptionError(`${detail}, the log ends at ${lastIndex}`);
+  const detail = `this replica acknowledged entry ${acknowledged} to the leader of term ${term}`;
+  return new CorruptionError(`${detail}, but its log ends at index ${lastIndex}`);
 }
 
 /** The error for a replica whose leader lacks entries that the replica knows to be committed. */
@@ -86,7 +86,8 @@ export function encodeDescriptor(descriptor: ReplicaDescriptor): Buffer {
 export function decodeDescriptor(bytes: Buffer): ReplicaDescriptor {
   const input = new ByteReader(bytes);
   const flags = input.u8() - VERSION;
-  if (flags < 0 || flags > ASYNC + BY_RANGE) throw new FormatError(`birth version ${VERSION + flags}`);
+  if (flags < 0 || flags > ASYNC + BY_RANGE)
+    throw new FormatError(`unsupported replica descriptor version ${VERSION + flags}`);
   const groupId = input.varint();
   const tableId = input.varint();
   const slot = input.varint();

@@ -24,7 +24,8 @@ export function bodyToCommands(body: RequestBody): readonly Argv[] {
 /** Decodes a group. `kind` applies to commands; a step always makes a group of kind `step`. Throws FormatError. */
 export function bodyFromCommands(kind: CommandBatch['kind'], encoded: readonly Argv[]): RequestBody {
   if (encoded.some(isInternalCommand)) {
-    if (encoded.length > 1) throw new FormatError('a step among commands');
+    if (encoded.length > 1)
+      throw new FormatError('an internal command must be the only command in its request');
     return { kind: 'step', command: decodeInternalCommand(encoded[0]!) };
   }
   if (!encoded.some(hasUserPrefix)) return { kind, commands: encoded };

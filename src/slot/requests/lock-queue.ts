@@ -260,7 +260,10 @@ export class LockQueue<R> {
     }
     // A wrong `size` of 0 would let requests bypass this queue.
     const { size, waiting } = this;
-    invariant(size === waiting.length, 'the lock queue has miscounted', { size, waiting: waiting.length });
+    invariant(size === waiting.length, 'lock queue size does not match its contents', {
+      size,
+      waiting: waiting.length,
+    });
   }
 
   /** Takes requests out of `waiting`. The caller counts them out of `size`. */
@@ -278,7 +281,7 @@ export class LockQueue<R> {
     const { session, body } = pending.request;
     if (pending.kind === 'write' && this.coversWholeSlot(body)) this.wholeSlotWrites += delta;
     const count = (this.sessions.get(session) ?? 0) + delta;
-    if (count < 0) invariant(false, 'a request leaves the lock queue twice', { session });
+    if (count < 0) invariant(false, 'request was removed from the lock queue twice', { session });
     if (count === 0) this.sessions.delete(session);
     else this.sessions.set(session, count);
   }

@@ -65,14 +65,18 @@ abstract class BasePendingRequest<R> {
   transitionTo(next: RequestState): void {
     const { state } = this;
     if (!NEXT_STATES[state].includes(next))
-      invariant(false, 'a request skips a state', { state, next, session: this.request.session });
+      invariant(false, 'invalid request state transition', { state, next, session: this.request.session });
     this.state = next;
   }
 
   complete(outcome: Outcome<R>): void {
     const { state, request } = this;
     if (outcome.kind === (state === 'logged' ? 'refused' : 'unknown'))
-      invariant(false, 'an outcome contradicts the log', { state, outcome, session: request.session });
+      invariant(false, 'request outcome is inconsistent with whether it was logged', {
+        state,
+        outcome,
+        session: request.session,
+      });
     this.transitionTo('answered');
     request.done(outcome);
   }

@@ -72,7 +72,7 @@ export class RequestTracker<R> {
   complete(pending: PendingRequest<R>, outcome: Outcome<R>): void {
     if (pending.state === 'answered') return;
     if (this.outstanding === 0)
-      invariant(false, 'a request is answered that was not counted', { state: pending.state });
+      invariant(false, 'completed a request that was not tracked', { state: pending.state });
     this.outstanding--;
     pending.complete(outcome);
   }
@@ -139,7 +139,7 @@ export class RequestTracker<R> {
     if (entry === undefined) return;
     const logPosition = { index, term };
     if (entry.term === term && replies.length < entry.writes.length)
-      invariant(false, 'an entry has fewer replies than writes', {
+      invariant(false, 'entry has fewer replies than writes', {
         index,
         replies: replies.length,
         writes: entry.writes.length,
@@ -172,7 +172,7 @@ export class RequestTracker<R> {
   private settleWrite(write: PendingWrite<R>, outcome: Outcome<R>): void {
     const { sessionOrder } = write;
     if (++sessionOrder.writesSettled > sessionOrder.writesQueued)
-      invariant(false, 'a write is settled twice', { writesTaken: sessionOrder.writesQueued });
+      invariant(false, 'write was settled twice', { writesTaken: sessionOrder.writesQueued });
     this.complete(write, outcome);
     if (sessionOrder.pendingReadCount === 0) return;
     for (const read of sessionOrder.pendingReads()) {
@@ -197,7 +197,7 @@ export class RequestTracker<R> {
 
   /** Assigns all reads that arrived since the last read-index round to the round `context`. */
   startReadIndexRound(context: number): void {
-    invariant(this.awaitingReadIndex.get(context) === undefined, 'a read-index round begins twice', {
+    invariant(this.awaitingReadIndex.get(context) === undefined, 'read index round was started twice', {
       context,
     });
     const reads = this.needsReadIndex.filter(isPending);
@@ -263,7 +263,7 @@ export class RequestTracker<R> {
     sessionOrder.pendingReadCount--;
     if (read.isBarrier) sessionOrder.barriers--;
     if (sessionOrder.barriers < 0 || sessionOrder.barriers > sessionOrder.pendingReadCount)
-      invariant(false, 'a lane has miscounted its reads', {
+      invariant(false, 'session read and barrier counts are inconsistent', {
         barriers: sessionOrder.barriers,
         readsOut: sessionOrder.pendingReadCount,
       });
@@ -292,7 +292,7 @@ export class RequestTracker<R> {
   private markReady(read: PendingRead<R>): void {
     const { writesBefore, sessionOrder } = read;
     if (sessionOrder.writesSettled < writesBefore)
-      invariant(false, "a read passes its session's write", {
+      invariant(false, 'read overtook an earlier write of its session', {
         writesBefore,
         settled: sessionOrder.writesSettled,
       });

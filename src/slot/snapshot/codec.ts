@@ -99,8 +99,9 @@ export function decodeSnapshotMessage(bytes: Buffer): SnapshotMessage {
       const checksum = input.u32();
       const content = input.raw(input.remaining);
       if (content.length > SNAPSHOT_CHUNK_BYTES_MAX)
-        throw new FormatError(`chunk of ${content.length} bytes`);
-      if (crc32c(content) !== checksum) throw new FormatError(`chunk ${sequence} has another checksum`);
+        throw new FormatError(`snapshot chunk is too large (${content.length} bytes)`);
+      if (crc32c(content) !== checksum)
+        throw new FormatError(`checksum mismatch in snapshot chunk ${sequence}`);
       return { kind, transferId, sequence, bytes: content };
     }
     case 'end': {
@@ -135,7 +136,8 @@ function readAck(input: ByteReader, kind: SnapshotAck['kind'], transferId: strin
       return { kind, transferId, sequence: input.varint() };
     case 'refused': {
       const reason = input.text();
-      if (reason.length > REASON_BYTES_MAX) throw new FormatError(`a reason of ${reason.length} characters`);
+      if (reason.length > REASON_BYTES_MAX)
+        throw new FormatError(`snapshot rejection reason is too long (${reason.length} characters)`);
       return { kind, transferId, reason };
     }
     case 'installed':
@@ -150,11 +152,12 @@ function decodeHeader<Kind>(
 ): { readonly input: ByteReader; readonly kind: Kind; readonly transferId: string } {
   const input = new ByteReader(bytes);
   const version = input.u8();
-  if (version !== VERSION) throw new FormatError(`snapshot protocol ${version}, known is ${VERSION}`);
+  if (version !== VERSION)
+    throw new FormatError(`unsupported snapshot protocol version ${version}; expected ${VERSION}`);
   const code = input.u8();
   const kind = kinds[code];
-  if (kind === undefined) throw new FormatError(`snapshot message kind ${code}`);
+  if (kind === undefined) throw new FormatError(`unknown snapshot message kind ${code}`);
   const transferId = input.text();
-  if (transferId.length > TRANSFER_ID_BYTES_MAX) throw new FormatError('transfer id too long');
+  if (transferId.length > TRANSFER_ID_BYTES_MAX) throw new FormatError('snapshot transfer id is too long');
   return { input, kind, transferId };
 }

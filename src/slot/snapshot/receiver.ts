@@ -17,6 +17,7 @@ import type { Engine, EngineWrite } from '../../storage/engine/engine.js';
 import { EngineReopened } from '../../storage/engine/reopening-engine.js';
 import { invariant } from '../../util/assert.js';
 import { FormatError } from '../../util/bytes.js';
+import { plural } from '../../util/plural.js';
 import type { Checkpointer } from '../checkpoint/checkpointer.js';
 import { keyInState, metaKey } from '../model/key-encoding.js';
 import { loadResidentState } from '../state/pool/resident.js';
@@ -90,7 +91,7 @@ export class SnapshotReceiver {
   onMessage(message: SnapshotMessage): void {
     if (this.reason !== '' || this.installing) return;
     this.lastMessageMs = this.deps.env.monotonicMs();
-    if (message.kind === 'cancel') this.cancel('given up by its sender');
+    if (message.kind === 'cancel') this.cancel('canceled by the sender');
     if (message.kind === 'chunk') this.onChunk(message.sequence, message.bytes);
     if (message.kind === 'end') this.onEnd(message.sequence, message.rows, message.checksum);
   }
@@ -105,7 +106,7 @@ export class SnapshotReceiver {
   private onChunk(sequence: number, bytes: Buffer): void {
     const isNext = sequence === this.sequence + 1 && !this.complete;
     if (!isNext || sequence - this.written > RECEIVED_CHUNKS_MAX)
-      return this.cancel(`chunk ${sequence} after ${this.sequence}`);
+      return this.cancel(`unexpected chunk ${sequence} after chunk ${this.sequence}`);
     this.sequence = sequence;
     this.bytes += bytes.length;
     // Copied, as its message may be part of much larger memory.
@@ -114,7 +115,7 @@ export class SnapshotReceiver {
   }
 
   private onEnd(sequence: number, rows: number, checksum: number): void {
-    if (sequence !== this.sequence || this.complete) return this.cancel('the end does not follow');
+    if (sequence !== this.sequence || this.complete) return this.cancel('unexpected end message');
     this.complete = true;
     this.enqueue(() => this.finishRows(rows, checksum));
   }
@@ -128,8 +129,8 @@ export class SnapshotReceiver {
     if (this.deps.diskLow()) return this.cancel('the disk is nearly full');
     const { stateId, written } = this;
     // Id 0 is the node's own area of the engine.
-    invariant(stateId !== 0, 'rows are written before their state is reserved', { sequence });
-    invariant(sequence === written + 1, 'chunks are written out of order', { sequence, written });
+    invariant(stateId !== 0, 'snapshot rows were written before their state id was reserved', { sequence });
+    invariant(sequence === written + 1, 'snapshot chunks were written out of order', { sequence, written });
     const batch = this.rows.add(chunk).map(({ key, value }): EngineWrite => {
       return { kind: 'put', key: keyInState(stateId, key), value };
     });
@@ -141,9 +142,15 @@ export class SnapshotReceiver {
   private async finishRows(rows: number, checksum: number): Promise<void> {
     const { engine, begin } = this.deps;
     const isIntact = this.rows.isComplete && this.rows.rows === rows && this.rows.checksum === checksum;
-    if (!isIntact) throw new FormatError(`${this.rows.rows} rows where ${rows} were sent, or other ones`);
+    if (!isIntact)
+      throw new FormatError(
+        `snapshot row count or checksum mismatch: received ${plural(this.rows.rows, 'row')}, expected ${rows}`,
+      );
     const { stateId, sequence, written } = this;
-    invariant(written === sequence, 'a state is made whole before its last chunk', { sequence, written });
+    invariant(written === sequence, 'snapshot was completed before its last chunk was written', {
+      sequence,
+      written,
+    });
     const put = { kind: 'put', key: metaKey(stateId), value: encodeMeta(begin.meta) } as const;
     await engine.write([put], { sync: true, whenFull: 'reject' });
     const resident = await loadResidentState(engine, stateId);
@@ -157,7 +164,9 @@ export class SnapshotReceiver {
     this.installing = false;
     this.isDeferredToRestart = outcome === 'left';
     if (outcome !== 'installed')
-      return this.cancel(this.isDeferredToRestart ? 'left to the next start' : 'no longer needed');
+      return this.cancel(
+        this.isDeferredToRestart ? 'installation deferred until the next startup' : 'no longer needed',
+      );
     this.deps.sendAck({ kind: 'installed', transferId: this.transferId });
     this.finish(true);
   }
@@ -186,7 +195,8 @@ export class SnapshotReceiver {
     this.timeoutTimer = env.after(silenceMs / CHECKS_PER_TIMEOUT, () => {
       // The sender sends nothing while it waits for the installation. So this side sends acknowledgements to show that it is alive.
       if (this.complete) this.acknowledge();
-      else if (env.monotonicMs() - this.lastMessageMs >= silenceMs) this.cancel('nothing heard');
+      else if (env.monotonicMs() - this.lastMessageMs >= silenceMs)
+        this.cancel('timed out waiting for the sender');
       this.scheduleTimeoutCheck();
     });
   }

@@ -8,6 +8,7 @@
  */
 import { crc32c } from '@node-rs/crc32';
 import { FormatError } from '../../util/bytes.js';
+import { plural } from '../../util/plural.js';
 
 export interface Row {
   readonly key: Buffer;
@@ -96,7 +97,9 @@ export class RowAssembler {
     const keyBytes = bytes.readUInt32BE(at);
     const length = HEADER_BYTES + keyBytes + bytes.readUInt32BE(at + 4);
     if (keyBytes < 2 || length > ROW_BYTES_MAX)
-      throw new FormatError(`row of ${length} bytes, key ${keyBytes}`);
+      throw new FormatError(
+        `invalid snapshot row: ${plural(length, 'byte')} in total, key of ${plural(keyBytes, 'byte')}`,
+      );
     return at + length;
   }
 }

@@ -106,7 +106,7 @@ export class SnapshotSender {
   }
 
   onAck(ack: SnapshotAck): void {
-    if (ack.kind === 'refused') return this.cancel(`refused: ${ack.reason}`);
+    if (ack.kind === 'refused') return this.cancel(`rejected by the receiver: ${ack.reason}`);
     if (ack.kind === 'busy') {
       this.busy = true;
       return this.cancel('busy');
@@ -128,7 +128,7 @@ export class SnapshotSender {
   }
 
   private async transfer(view: SnapshotView | undefined): Promise<void> {
-    if (view === undefined) throw this.abortError('there is no checkpoint yet');
+    if (view === undefined) throw this.abortError('the slot has no checkpoint yet');
     const { transferId, groupId, from, to, term } = this.deps;
     this.index = view.meta.appliedIndex;
     this.resetTimeout();
@@ -198,7 +198,9 @@ export class SnapshotSender {
   private resetTimeout(): void {
     const { env, settings } = this.deps;
     this.timeoutTimer?.cancel();
-    this.timeoutTimer = env.after(settings.silenceMs, () => this.cancel('no answer in time'));
+    this.timeoutTimer = env.after(settings.silenceMs, () =>
+      this.cancel('timed out waiting for the receiver'),
+    );
   }
 }
 
@@ -240,5 +242,9 @@ export async function* snapshotChunks(
 
 function checkMeta(view: SnapshotView, value: Buffer): void {
   const { stateId, meta } = view;
-  invariant(encodeMeta(meta).equals(value), 'a state is not what its slot takes it for', { stateId, meta });
+  invariant(
+    encodeMeta(meta).equals(value),
+    'meta row in the engine does not match the last checkpoint of the slot',
+    { stateId, meta },
+  );
 }

@@ -91,7 +91,7 @@ export function decodeRecord(bytes: Buffer): KeyRecord {
   expectVersion(input);
   const type = input.u8();
   const kind = type === LONG_STRING ? 'string' : TYPES[type];
-  if (kind === undefined) throw new FormatError(`record type ${type}`);
+  if (kind === undefined) throw new FormatError(`unknown record type ${type}`);
   const expireAtMs = input.u8() === 1 ? input.u64() : undefined;
   if (type === LONG_STRING) return { kind: 'string', value: decodeLongString(input), expireAtMs };
   if (kind === 'string') return { kind, value: input.raw(input.remaining), expireAtMs };
@@ -145,5 +145,6 @@ export function decodeConfiguration(input: ByteReader): Configuration {
 
 function expectVersion(input: ByteReader): void {
   const version = input.u8();
-  if (version !== VERSION) throw new FormatError(`version ${version}, known is ${VERSION}`);
+  if (version !== VERSION)
+    throw new FormatError(`unsupported record version ${version}; expected ${VERSION}`);
 }

@@ -164,7 +164,7 @@ export class SlotState {
 
   /** Replaces the state: the engine has another one now, or an older one, and nothing in memory is valid any more. */
   replace(stateId: number, keys: number, resident: ResidentState): void {
-    invariant(this.frozen === undefined, 'a frozen state is replaced', { stateId });
+    invariant(this.frozen === undefined, 'state was replaced while frozen', { stateId });
     this.watches.clear();
     this.clearCaches();
     this.abandoned = [];
@@ -191,7 +191,9 @@ export class SlotState {
     liveGenerations: ReadonlySet<string> = NO_NAMES,
   ): void {
     const previous = this.cachedRecords.get(name);
-    invariant(previous !== undefined || this.complete, 'published over an unknown record', { name });
+    invariant(previous !== undefined || this.complete, 'wrote a key whose record has not been loaded', {
+      name,
+    });
     if (previous?.record === undefined && record === undefined) return;
     if (this.watches.trackedKeys.isInUse) this.watches.trackedKeys.invalidate(name);
     const generation = generationOf(previous?.record);
@@ -284,7 +286,7 @@ export class SlotState {
 
   /** Freezes everything dirty, to be written by one checkpoint. */
   freeze(): FrozenState {
-    invariant(this.frozen === undefined, 'two freezes of one state');
+    invariant(this.frozen === undefined, 'state was frozen twice');
     this.freezeCount++;
     const { stateId, abandoned: abandonedStateIds, dirty: cachedRecords } = this;
     const internal = this.internal.freeze();
@@ -303,7 +305,7 @@ export class SlotState {
   /** Called when the frozen changes are in the engine, synced. */
   thaw(): void {
     const { frozen } = this;
-    invariant(frozen !== undefined, 'thaw without freeze');
+    invariant(frozen !== undefined, 'state was thawed without being frozen');
     this.frozen = undefined;
     this.engineVersion++;
     this.pages.thaw();
@@ -409,7 +411,7 @@ export class SlotState {
 
   private drop(cached: CachedRecord): void {
     if (this.dirty.has(cached))
-      invariant(false, 'a record is dropped that is not written', { name: cached.name });
+      invariant(false, 'dropped a dirty record from the buffer pool', { name: cached.name });
     this.cachedRecords.delete(cached.name);
     this.recordsBytes -= cachedBytes(cached);
   }

@@ -297,7 +297,10 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
     const pages = this.pageWrites?.pagesOf(pageId.generation.name);
     const content = pages?.get(pageId.page);
     if (content === undefined && pages?.has(pageId.page))
-      invariant(false, 'a page is read that this run freed', { ...pageId.generation, page: pageId.page });
+      invariant(false, 'read of a page that this transaction has freed', {
+        ...pageId.generation,
+        page: pageId.page,
+      });
     return content ?? super.pageAt(pageId);
   }
 

@@ -103,7 +103,7 @@ export function changeKeys(
   const update = new BatchUpdate(pages, shape, root, changes);
   let newRoot = update.run();
   const [keys, visited] = [changes.length, update.previous.length];
-  invariant(visited === keys, 'a pass has not met each key once', { keys, met: visited });
+  invariant(visited === keys, 'batch update did not visit each key exactly once', { keys, met: visited });
   for (const key of update.underfullKeys) newRoot = rebalancePath(pages, shape, newRoot, selectByKey(key));
   return { root: newRoot, previous: update.previous };
 }

@@ -84,7 +84,12 @@ class ByteListBuilder {
     const { count, ends, out, added, used } = this;
     // `out` is not cleared: what is left unfilled would hold other values' bytes.
     if (added !== count || used !== this.bytes)
-      invariant(false, 'a list is not filled as planned', { count, added, bytes: this.bytes, used });
+      invariant(false, 'byte list does not match its declared count and size', {
+        count,
+        added,
+        bytes: this.bytes,
+        used,
+      });
     const bytes = ends === undefined ? out.toString('latin1', 0, this.base + this.used) : out;
     return { count, bytes, ends };
   }

@@ -29,7 +29,7 @@ export abstract class CountedTree {
 
   /** Fills an empty tree. `texts` holds the entries in order, `width` strings for each; a character stands for one byte. */
   build(texts: readonly string[]): void {
-    invariant(this.count === 0, 'a tree is built over another');
+    invariant(this.count === 0, 'cannot bulk-load a tree that is not empty');
     if (texts.length > 0)
       this.root = splice(this.pages, this.shape, this.root, [], [], byteListFromLatin1(texts));
   }

@@ -35,7 +35,10 @@ export function replaceEntry(
   added: readonly Uint8Array[],
 ): TreeRoot {
   if (added.length % shape.width !== 0)
-    invariant(false, 'a part of an entry is added', { strings: added.length, width: shape.width });
+    invariant(false, 'number of added strings is not a multiple of the entry width', {
+      strings: added.length,
+      width: shape.width,
+    });
   const leaf = path.length === 0 ? undefined : tryUpdateLeaf(shape, path, removed, added);
   if (leaf === undefined)
     return splice(pages, shape, root, path, removed === 0 ? path : pathAfterEntry(path), byteListOf(added));

@@ -128,7 +128,10 @@ export class OrderedTree extends CountedTree {
   private *checkedEntries(entries: Iterable<TreeEntry>): Generator<readonly Buffer[]> {
     let last = this.at(this.count - 1)?.key;
     for (const { key, value } of entries) {
-      invariant(last === undefined || Buffer.compare(last, key) < 0, 'appended out of order');
+      invariant(
+        last === undefined || Buffer.compare(last, key) < 0,
+        'appended keys are not in ascending order',
+      );
       last = key;
       yield [key, value];
     }

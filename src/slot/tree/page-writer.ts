@@ -65,7 +65,10 @@ export class PageWriter {
     });
     const count = children.reduce((sum, child) => sum + child.count, 0);
     if (count !== subtreeCount(draft.page))
-      invariant(false, 'cutting a page changes its count', { before: subtreeCount(draft.page), count });
+      invariant(false, 'splitting a page changed its entry count', {
+        before: subtreeCount(draft.page),
+        count,
+      });
     for (const { number } of unused) this.pages.free(number);
     return children;
   }

@@ -208,11 +208,11 @@ function writeStrings(out: ByteWriter, strings: ByteList): void {
 export function decodePage(bytes: Buffer): TreePage {
   const input = new ByteReader(bytes);
   const version = input.u8();
-  if (version !== VERSION) throw new FormatError(`page version ${version}, known is ${VERSION}`);
+  if (version !== VERSION) throw new FormatError(`unsupported page version ${version}, expected ${VERSION}`);
   const kind = input.u8();
-  if (kind > 3) throw new FormatError(`page kind ${kind}`);
+  if (kind > 3) throw new FormatError(`unknown page kind ${kind}`);
   const cells = input.varint();
-  if (cells === 0) throw new FormatError('a page without rows');
+  if (cells === 0) throw new FormatError('page is empty');
   if (kind < 2) {
     const width = kind === 0 ? 1 : 2;
     const strings = readStrings(input, cells * width);
@@ -257,13 +257,14 @@ function validateInnerPage(
   separators: UnpackedList | undefined,
 ): InnerPage {
   for (const child of children) {
-    if (child === 0 || child > PAGE_NUMBER_MAX) throw new FormatError(`page number ${child}`);
+    if (child === 0 || child > PAGE_NUMBER_MAX) throw new FormatError(`invalid child page number ${child}`);
   }
-  if (counts.includes(0)) throw new FormatError('a child without entries');
+  if (counts.includes(0)) throw new FormatError('child page has an entry count of 0');
   const page: InnerPage = { kind: 'inner', children, counts, separators: separators && packList(separators) };
-  if (!Number.isSafeInteger(subtreeCount(page))) throw new FormatError('more entries than can be counted');
+  if (!Number.isSafeInteger(subtreeCount(page)))
+    throw new FormatError('entry count exceeds the safe integer range');
   if (separators === undefined) return page;
-  if (separators.ends[0] !== 0) throw new FormatError('a separator before the first child');
+  if (separators.ends[0] !== 0) throw new FormatError('separator of the first child is not empty');
   checkOrder(separators, 1, children.length);
   return page;
 }
@@ -271,7 +272,7 @@ function validateInnerPage(
 function checkOrder(list: UnpackedList, width: number, cells: number): void {
   for (let i = 1; i < cells; i++) {
     if (compareWithin(list, (i - 1) * width, i * width) >= 0) {
-      throw new FormatError(`rows ${i - 1} and ${i} out of order`);
+      throw new FormatError(`page cells ${i - 1} and ${i} are out of order`);
     }
   }
 }

@@ -23,7 +23,7 @@ export class PositionalTree extends CountedTree {
 
   /** Inserts the values: the first of them is at `rank` afterwards. */
   insertAt(rank: number, values: readonly Buffer[]): void {
-    invariant(rank >= 0 && rank <= this.count, 'inserted beyond the end', { rank, count: this.count });
+    invariant(rank >= 0 && rank <= this.count, 'insert rank is out of range', { rank, count: this.count });
     if (values.length === 0) return;
     this.root = insertAtRank(this.pages, this.shape, this.root, rank, values);
   }

@@ -56,7 +56,7 @@ export function* scanEntries<T>(
     const strings = shouldUnpack ? unpackList(range.leaf.strings) : range.leaf.strings;
     const start = direction === 1 ? range.from : range.to - 1;
     for (let index = start; index >= range.from && index < range.to; index += direction) {
-      invariant(tree.root === root, 'a tree was changed under its reader');
+      invariant(tree.root === root, 'tree was modified during iteration');
       yield entryAt(strings, index);
     }
   }
@@ -77,7 +77,7 @@ export function* scanRanksOfValue(
     const start = direction === 1 ? range.from : range.to - 1;
     for (let index = start; index >= range.from && index < range.to; index += direction, rank += direction) {
       if (!equalsAt(leaf.strings, index, value)) continue;
-      invariant(tree.root === root, 'a tree was changed under its reader');
+      invariant(tree.root === root, 'tree was modified during iteration');
       yield rank;
     }
   }

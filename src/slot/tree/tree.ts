@@ -106,7 +106,11 @@ export function pathTo(pages: Pages, root: TreeRoot, selector: ChildSelector): P
   let number = root.page;
   for (let levelsLeft = root.height; levelsLeft > 0; levelsLeft--) {
     const page = pages.read(number);
-    invariant((page.kind === 'leaf') === (levelsLeft === 1), 'a page of another level', { number });
+    invariant(
+      (page.kind === 'leaf') === (levelsLeft === 1),
+      'page kind does not match its level in the tree',
+      { number },
+    );
     const index = selector(page);
     path.push({ number, page, index });
     if (page.kind === 'inner') number = page.children[index]!;
@@ -123,9 +127,13 @@ export function descend(pages: Pages, root: TreeRoot, selectors: readonly ChildS
     for (let i = 0; i < selectors.length; i++) {
       const number = numbers[i]!;
       const page = pages.read(number);
-      invariant((page.kind === 'leaf') === (level === root.height - 1), 'a page of another level', {
-        number,
-      });
+      invariant(
+        (page.kind === 'leaf') === (level === root.height - 1),
+        'page kind does not match its level in the tree',
+        {
+          number,
+        },
+      );
       const index = selectors[i]!(page);
       paths[i]!.push({ number, page, index });
       if (page.kind === 'inner') numbers[i] = page.children[index]!;

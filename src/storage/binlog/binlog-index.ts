@@ -138,13 +138,22 @@ export function toStoredRecord(index: BinlogIndex, record: BinlogRecord | Stored
 export function checkAppend(index: BinlogIndex, record: StoredRecord): void {
   const { replicaId, kind } = record;
   const log = index.replicas.get(replicaId);
-  invariant(log?.tombstone === undefined, 'a record of a dead replica', { replicaId, kind });
+  invariant(log?.tombstone === undefined, 'binlog: record appended for a deleted replica', {
+    replicaId,
+    kind,
+  });
   if (kind === 'tombstone') return;
   if (kind === 'birth') {
-    invariant(log?.descriptor === undefined, 'a replica is born once', { replicaId });
+    invariant(log?.descriptor === undefined, 'binlog: replica already has a descriptor record', {
+      replicaId,
+    });
     return;
   }
-  invariant(log?.descriptor !== undefined, 'a record of a replica that was never born', { replicaId, kind });
+  invariant(
+    log?.descriptor !== undefined,
+    'binlog: record appended for a replica without a descriptor record',
+    { replicaId, kind },
+  );
   if (kind === 'entries') checkEntries(log, record.entries[0]?.index ?? 0);
   else if (kind === 'hardState') checkHardState(log, record);
   else if (kind !== 'led') checkSnapshot(log, record.index);
@@ -153,19 +162,32 @@ export function checkAppend(index: BinlogIndex, record: StoredRecord): void {
 function checkEntries(log: ReplicaLog, first: number): void {
   const { replicaId, compactedIndex, lastIndex } = log;
   const fits = first > compactedIndex && first <= lastIndex + 1;
-  invariant(fits, 'entries that do not fit the log', { replicaId, first, compactedIndex, lastIndex });
+  invariant(fits, 'binlog: appended entries overlap the compacted log or leave a gap', {
+    replicaId,
+    first,
+    compactedIndex,
+    lastIndex,
+  });
 }
 
 function checkHardState(log: ReplicaLog, next: HardStateValue): void {
   const { term, votedFor } = log.hardState?.value ?? { term: 0, votedFor: 0 };
   const keepsVote = next.term === term && (votedFor === 0 || next.votedFor === votedFor);
   const fields = { replicaId: log.replicaId, term, votedFor, newTerm: next.term, newVotedFor: next.votedFor };
-  invariant(next.term > term || keepsVote, 'a vote or a term is never taken back', fields);
+  invariant(
+    next.term > term || keepsVote,
+    'binlog: hard state lowers the term or changes the vote within a term',
+    fields,
+  );
 }
 
 function checkSnapshot(log: ReplicaLog, index: number): void {
   const { replicaId, compactedIndex } = log;
-  invariant(index >= compactedIndex, 'a snapshot before the log', { replicaId, index, compactedIndex });
+  invariant(index >= compactedIndex, 'binlog: snapshot index is before the start of the log', {
+    replicaId,
+    index,
+    compactedIndex,
+  });
 }
 
 // What memory knows of one replica's log: its small records themselves, and of its entries only where they lie.
@@ -266,7 +288,10 @@ export class ReplicaLog {
     const count = this.regionCountBySegment.get(segment) ?? 0;
     for (let at = 0; found.length < count; at++) {
       const region = this.sortedRegions.at(age === 'oldest' ? at : -1 - at);
-      invariant(region !== undefined, 'fewer regions in a segment than were counted', { segment, count });
+      invariant(region !== undefined, 'binlog: segment has fewer regions than its recorded count', {
+        segment,
+        count,
+      });
       if (region.segment === segment) found.push(region);
     }
     return age === 'oldest' ? found : found.reverse();
@@ -384,7 +409,9 @@ export class ReplicaLog {
 
   private extend(run: TermRun, location: FrameLocation): void {
     const tail = this.sortedRegions[this.sortedRegions.length - 1];
-    invariant(tail === undefined || tail.last < run.first, 'entries out of order', { ...run });
+    invariant(tail === undefined || tail.last < run.first, 'binlog: entries appended out of order', {
+      ...run,
+    });
     if (tail !== undefined && canExtend(tail, run, location)) {
       tail.last = run.last;
       tail.replicaBytes += location.endOffset - location.offset;

@@ -30,12 +30,14 @@ export function encodeEntries(entries: readonly BinlogEntry[]): Buffer {
 
 export function writeEntries(out: ByteWriter, entries: readonly BinlogEntry[]): void {
   const first = entries[0];
-  if (first === undefined) throw new FormatError('a run of no entries');
+  if (first === undefined) throw new FormatError('cannot encode an empty run of entries');
   out.varint(first.index).varint(entries.length);
   for (let i = 0; i < entries.length; i++) {
     const entry = entries[i]!;
     if (entry.index !== first.index + i) {
-      throw new FormatError(`entry ${entry.index} where ${first.index + i} should follow`);
+      throw new FormatError(
+        `entries are not consecutive: expected index ${first.index + i}, got ${entry.index}`,
+      );
     }
     out.varint(entry.term).u8(KIND_CODES[entry.kind]).bytes(entry.data);
   }
@@ -54,7 +56,7 @@ export function decodeEntries(payload: Uint8Array): BinlogEntry[] {
 export function decodeTermRuns(payload: Uint8Array): TermRun[] {
   const runs: TermRun[] = [];
   forEachEntry(payload, (index, term, _kind, input, lengthBytes) => {
-    if (lengthBytes > input.remaining) throw new FormatError(`entry ${index} is cut short`);
+    if (lengthBytes > input.remaining) throw new FormatError(`entry ${index} is truncated`);
     input.position += lengthBytes;
     extendRuns(runs, index, term);
   });
@@ -88,13 +90,13 @@ function forEachEntry(payload: Uint8Array, visit: EntryVisitor): void {
   const first = input.varint();
   const count = input.varint();
   if (first < 1 || count < 1 || !Number.isSafeInteger(first + count)) {
-    throw new FormatError(`a run of ${count} entries from ${first}`);
+    throw new FormatError(`invalid run of entries: first index ${first}, count ${count}`);
   }
   for (let i = 0; i < count; i++) {
     const term = input.varint();
     const code = input.u8();
     const kind = KINDS[code];
-    if (kind === undefined) throw new FormatError(`entry kind ${code}`);
+    if (kind === undefined) throw new FormatError(`unknown entry kind ${code}`);
     visit(first + i, term, kind, input, input.varint());
   }
   input.end();

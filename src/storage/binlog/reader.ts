@@ -4,6 +4,7 @@
  * Every frame is checked again. If entries of the index are not on the disk, that is an error, never a shorter result.
  */
 
+import { plural } from '../../util/plural.js';
 import type { Files } from '../files.js';
 import type { BinlogEntry, ReplicaId } from './binlog.js';
 import type { BinlogIndex, FrameLocation, Region, ReplicaLog } from './binlog-index.js';
@@ -49,14 +50,17 @@ export class BinlogReader {
       const frame = parseFrame(bytes, position, region.segment);
       if (frame.kind !== 'good') {
         await dropSegmentIndex(this.files, this.index, region.segment);
-        throw new Error(`binlog: damage in ${path} at ${region.offset + position}`);
+        throw new Error(`binlog: corrupt frame in ${path} at offset ${region.offset + position}`);
       }
       position = frame.endOffset;
       if (frame.replicaId === replicaId)
         collectFrameEntries(frame, region, Math.max(from, region.first), entries);
     }
     const missing = region.last + 1 - Math.max(from, region.first) - entries.length;
-    if (missing !== 0) throw new Error(`binlog: ${missing} entries missing in ${path} at ${region.offset}`);
+    if (missing !== 0)
+      throw new Error(
+        `binlog: ${plural(missing, 'entry', 'entries')} missing in ${path} at offset ${region.offset}`,
+      );
     return entries;
   }
 

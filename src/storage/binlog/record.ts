@@ -264,7 +264,7 @@ function readPayload(
     case 'led':
       return { kind, replicaId, terms: readTerms(input) };
     case 'entries':
-      throw new FormatError('entries are no small record');
+      throw new FormatError('expected a metadata record, found an entries record');
   }
 }
 
@@ -275,7 +275,7 @@ function readTerms(input: ByteReader): number[] {
 }
 
 function decodeFlag(value: number): boolean {
-  if (value > 1) throw new FormatError(`flag ${value}`);
+  if (value > 1) throw new FormatError(`invalid boolean flag ${value}`);
   return value === 1;
 }
 

@@ -262,7 +262,7 @@ function markCorrupt(log: ReplicaLog, corruption: Corruption): void {
 function validateReplicaLog(log: ReplicaLog, getAppliedIndex: (replica: ReplicaIdentity) => number): number {
   if (log.tombstone !== undefined) return 0;
   if (log.descriptor === undefined) {
-    log.corruptionReason ??= 'the record that created it is not in the log';
+    log.corruptionReason ??= 'its descriptor record is missing from the binlog';
     return 0;
   }
   const missingIndex = log.firstMissingIndex();
@@ -274,9 +274,9 @@ function validateReplicaLog(log: ReplicaLog, getAppliedIndex: (replica: ReplicaI
     snapshot: log.snapshot?.value,
   });
   if (applied < compactedIndex)
-    log.corruptionReason ??= `the log starts after ${compactedIndex}, the state ends at ${applied}`;
+    log.corruptionReason ??= `the log starts after index ${compactedIndex}, but the applied index is only ${applied}`;
   if (applied > lastIndex)
-    log.corruptionReason ??= `the state holds entry ${applied}, the log ends at ${lastIndex}`;
+    log.corruptionReason ??= `the applied index is ${applied}, but the log ends at index ${lastIndex}`;
   return applied;
 }
 
@@ -312,7 +312,7 @@ export function describeCorruption(corruption: Corruption): string {
     corruption.replicaId === undefined
       ? 'frames of any replica'
       : `a frame of replica ${corruption.replicaId}`;
-  return `${segmentPath(corruption.segment)} at ${corruption.offset}: ${subject} may be missing`;
+  return `${segmentPath(corruption.segment)} at offset ${corruption.offset}: ${subject} may be missing`;
 }
 
 // Reads the entries that the engine doesn't have yet, when the log is opened.

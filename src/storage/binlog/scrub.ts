@@ -27,7 +27,7 @@ export async function scrubSegments(
     });
     if (offset === undefined || !stillExists()) continue; // It may have been purged while it was read.
     await dropSegmentIndex(files, index, info.segment);
-    throw new Error(`binlog: damage in ${segmentPath(info.segment)} at ${offset}`);
+    throw new Error(`binlog: corrupt frame in ${segmentPath(info.segment)} at offset ${offset}`);
   }
   return unverified.size;
 }

@@ -56,7 +56,9 @@ export function decodeSegmentHeader(bytes: Buffer, segment: number): SegmentHead
   const input = new ByteReader(bytes, MAGIC.length);
   const version = input.u32();
   if (version !== VERSION)
-    throw new FormatError(`${segmentPath(segment)}: version ${version}, not ${VERSION}`);
+    throw new FormatError(
+      `${segmentPath(segment)}: unsupported format version ${version} (expected ${VERSION})`,
+    );
   if (input.u32() !== segment) return undefined;
   return { segment, previousEndBytes: input.u64(), lastReplicaId: input.u32() };
 }

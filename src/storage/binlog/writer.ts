@@ -183,8 +183,11 @@ export class SegmentedBinlog implements Binlog {
     for (const { kind, replicaId } of records) {
       if (kind !== 'birth') continue;
       const { lastReplicaId } = this.index;
-      invariant(replicaId > lastReplicaId, 'replica ids are never reused', { replicaId, lastReplicaId });
-      invariant(replicaId <= 0xffffffff, 'replica ids are 32 bits wide', { replicaId });
+      invariant(replicaId > lastReplicaId, 'binlog: replica ID has already been used', {
+        replicaId,
+        lastReplicaId,
+      });
+      invariant(replicaId <= 0xffffffff, 'binlog: replica ID exceeds 32 bits', { replicaId });
       this.index.lastReplicaId = replicaId;
     }
   }
@@ -314,7 +317,7 @@ export class SegmentedBinlog implements Binlog {
     if (this.file !== undefined && isLast && this.file.lengthBytes < this.options.segmentBytes)
       return this.file;
     const segment = this.index.newestSegment + 1;
-    invariant(segment <= SEGMENT_NUMBER_MAX, 'segment numbers are used up', { segment });
+    invariant(segment <= SEGMENT_NUMBER_MAX, 'binlog: segment numbers are exhausted', { segment });
     if (this.file !== undefined) await this.syncUnsynced(this.file);
     await this.file?.close();
     this.file = undefined;
@@ -343,7 +346,8 @@ export class SegmentedBinlog implements Binlog {
       location.segment < this.writtenSegment ||
       (location.segment === this.writtenSegment && location.endOffset <= this.writtenBytes);
     while (!isWritten() && this.flushing !== undefined) await this.flushing;
-    if (!isWritten()) throw this.fatalError ?? new Error('binlog: entries that were never written');
+    if (!isWritten())
+      throw this.fatalError ?? new Error('binlog: cannot read entries that were never written');
   }
 
   private fail(batch: readonly PendingAppend[], error: unknown): void {
@@ -411,7 +415,7 @@ async function truncatePartialWrite(
   const found = scanSegment(bytes, segment, true, { frame: () => {}, corruption: () => {} });
   invariant(
     file.lengthBytes === lengthBytes && bytes.length === lengthBytes && found.endBytes === lengthBytes,
-    'a segment that was cut back does not end at its last good frame',
+    'binlog: truncated segment does not end at its last valid frame',
     { segment, lengthBytes, bytes: bytes.length, endBytes: found.endBytes },
   );
 }

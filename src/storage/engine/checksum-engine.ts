@@ -60,7 +60,7 @@ export function withChecksums(engine: Engine): Engine {
 function unsupportedVersionError(found: number): Error {
   const writer = found > RANGE_MAPPED_ROWS_VERSION ? 'a newer version of Talus' : 'an older version of Talus';
   return new Error(
-    `the engine's rows are of format ${found}, this program reads ${ROWS_VERSION} and ${RANGE_MAPPED_ROWS_VERSION}: ${writer} wrote them`,
+    `the storage engine has row format ${found}, written by ${writer}; this version supports only formats ${ROWS_VERSION} and ${RANGE_MAPPED_ROWS_VERSION}`,
   );
 }
 
@@ -143,7 +143,7 @@ export function verifyChecksum(key: Buffer, stored: Buffer): Buffer {
     stored.length >= CHECKSUM_BYTES && crc32c(value, hashKey(key)) === stored.readUInt32BE(value.length);
   if (!isValid)
     throw new CorruptionError(
-      `engine: the row ${key.subarray(0, 64).toString('hex')} is not as it was written`,
+      `storage engine: checksum mismatch for key ${key.subarray(0, 64).toString('hex')}`,
     );
   return value;
 }

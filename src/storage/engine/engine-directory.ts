@@ -44,7 +44,7 @@ export async function openEngineDirectory(
     const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
     const message = cause instanceof Error ? cause.message : String(cause);
     if (isCorruption(error)) throw new CorruptionError(`${path}: ${message}`);
-    throw new Error(`the engine ${path} does not open: ${message}`);
+    throw new Error(`cannot open the storage engine in ${path}: ${message}`);
   }
 }
 

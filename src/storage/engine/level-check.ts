@@ -11,6 +11,7 @@
  */
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { plural } from '../../util/plural.js';
 import { CorruptionError } from '../corruption.js';
 import { checkTable, readBatchHeader, scanLevelLog } from './level-format.js';
 import { type Manifest, readManifest } from './level-manifest.js';
@@ -36,7 +37,7 @@ export async function inspectLevelDirectory(
     // Before the first CURRENT nothing was ever stored.
     const dataFile = names.find((name) => isTableFile(name) || parseLogNumber(name) !== undefined);
     if (dataFile !== undefined)
-      throw new CorruptionError(`${join(path, 'CURRENT')} is missing, ${dataFile} is there`);
+      throw new CorruptionError(`${join(path, 'CURRENT')} is missing, but ${dataFile} exists`);
     return { tables: [] };
   }
   const manifest = await readManifest(path);
@@ -80,7 +81,7 @@ async function checkTables(
     const file = join(path, name);
     const size = await fileSize(file);
     if (size === undefined) throw new CorruptionError(`${file} is missing`);
-    if (size !== bytes) throw new CorruptionError(`${file} has ${size} bytes instead of ${bytes}`);
+    if (size !== bytes) throw new CorruptionError(`${file} has ${plural(size, 'byte')}, expected ${bytes}`);
     inUse.push(name);
   }
   return inUse;
@@ -96,11 +97,12 @@ async function checkLogs(path: string, names: readonly string[], { logNumber }: 
   for (const name of liveLogs) {
     const file = join(path, name);
     const { records, corruption } = scanLevelLog(await readFile(file));
-    if (corruption.length > 0) throw new CorruptionError(`${file} at ${corruption[0]}: a record is missing`);
+    if (corruption.length > 0)
+      throw new CorruptionError(`${file} at offset ${corruption[0]}: a record is corrupt or missing`);
     for (const record of records) {
       const { first, count } = withFileContext(file, () => readBatchHeader(record));
       if (nextSequence !== undefined && first !== nextSequence)
-        throw new CorruptionError(`${file}: write ${first} where ${nextSequence} should follow`);
+        throw new CorruptionError(`${file}: expected sequence number ${nextSequence}, found ${first}`);
       nextSequence = first + count;
     }
   }

@@ -111,7 +111,7 @@ export function maskedCrc32c(bytes: Buffer): number {
 
 /** Writes are numbered without a gap: a batch in the log says its first number and how many it has. */
 export function readBatchHeader(record: Buffer): { readonly first: number; readonly count: number } {
-  if (record.length < 12) throw new CorruptionError('a batch without numbers');
+  if (record.length < 12) throw new CorruptionError('write batch is shorter than its header');
   return { first: Number(record.readBigUInt64LE(0)), count: record.readUInt32LE(8) };
 }
 
@@ -131,7 +131,7 @@ interface BlockHandle {
 export function checkTable(bytes: Buffer): void {
   const footer = bytes.subarray(Math.max(0, bytes.length - FOOTER_BYTES));
   if (footer.length < FOOTER_BYTES || !footer.subarray(40).equals(MAGIC))
-    throw new CorruptionError('a table without its end');
+    throw new CorruptionError('table file has no valid footer');
   const input = new VarintReader(footer.subarray(0, 40));
   for (const index of [readBlockHandle(input), readBlockHandle(input)])
     for (const handle of readIndexHandles(verifyBlock(bytes, index))) verifyBlock(bytes, handle);
@@ -141,9 +141,9 @@ export function checkTable(bytes: Buffer): void {
 function verifyBlock(bytes: Buffer, { offset, size }: BlockHandle): () => Buffer {
   const end = offset + size;
   if (end + TRAILER_BYTES > bytes.length)
-    throw new CorruptionError(`a block at ${offset} beyond the table's end`);
+    throw new CorruptionError(`block at offset ${offset} extends beyond the end of the table file`);
   if (maskedCrc32c(bytes.subarray(offset, end + 1)) !== bytes.readUInt32LE(end + 1))
-    throw new CorruptionError(`the block at ${offset} has another checksum`);
+    throw new CorruptionError(`checksum mismatch in the block at offset ${offset}`);
   const content = bytes.subarray(offset, end);
   return () => (bytes[end] === 1 ? decompressSnappy(content) : content);
 }
@@ -151,7 +151,7 @@ function verifyBlock(bytes: Buffer, { offset, size }: BlockHandle): () => Buffer
 /** The values of an index's rows. */
 function readIndexHandles(index: () => Buffer): BlockHandle[] {
   const block = index();
-  if (block.length < 4) throw new CorruptionError('an index without an end');
+  if (block.length < 4) throw new CorruptionError('index block is truncated');
   const input = new VarintReader(
     block.subarray(0, block.length - 4 - 4 * block.readUInt32LE(block.length - 4)),
   );
@@ -187,12 +187,12 @@ export class VarintReader {
       value += (byte & 127) * scale;
       if (byte < 128) return value;
     }
-    throw new CorruptionError('a number without its end');
+    throw new CorruptionError('varint is truncated or too long');
   }
 
   skip(count: number): void {
     this.position += count;
-    if (this.position > this.bytes.length) throw new CorruptionError('bytes that are not there');
+    if (this.position > this.bytes.length) throw new CorruptionError('unexpected end of data');
   }
 
   skipBytes(): void {

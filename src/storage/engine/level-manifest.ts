@@ -52,7 +52,8 @@ const TEMPORARY_FILE = 'MANIFEST.tmp';
 export async function currentManifestName(path: string): Promise<string> {
   const current = await readFile(join(path, 'CURRENT'), 'latin1');
   const name = /^(MANIFEST-\d+)\n$/.exec(current)?.[1];
-  if (name === undefined) throw new CorruptionError(`${join(path, 'CURRENT')} names no manifest`);
+  if (name === undefined)
+    throw new CorruptionError(`${join(path, 'CURRENT')} does not contain a valid MANIFEST name`);
   return name;
 }
 
@@ -74,11 +75,13 @@ export async function readManifest(path: string): Promise<Manifest> {
       if (bytesRead < chunk.length) throw new Error(`${file}: short read at offset ${at}`);
       const edits = scanner.add(chunk);
       if (scanner.corruption.length > 0)
-        throw new CorruptionError(`${file} at ${scanner.corruption[0]}: a record is missing`);
+        throw new CorruptionError(
+          `${file} at offset ${scanner.corruption[0]}: a record is corrupt or missing`,
+        );
       applyEdits(manifest, edits);
       records += edits.length;
     }
-    if (records === 0) throw new CorruptionError(`${file} holds nothing`);
+    if (records === 0) throw new CorruptionError(`${file} contains no records`);
     return manifest;
   } finally {
     await handle.close();
@@ -149,5 +152,5 @@ function applyField(manifest: Manifest, input: VarintReader): void {
   else if (tag === TAG.previousLogNumber) manifest.previousLogNumber = input.varint();
   else if (tag === TAG.nextFileNumber) manifest.nextFileNumber = input.varint();
   else if (tag === TAG.lastSequence) manifest.lastSequence = input.varint();
-  else throw new CorruptionError(`a manifest with a field ${tag}`);
+  else throw new CorruptionError(`unknown MANIFEST field tag ${tag}`);
 }

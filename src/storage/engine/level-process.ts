@@ -17,6 +17,7 @@ import { mkdir, readdir, rm } from 'node:fs/promises';
 import { setPriority } from 'node:os';
 import { join } from 'node:path';
 import { ClassicLevel } from 'classic-level';
+import { plural } from '../../util/plural.js';
 import { encodeLevelDatabase } from './level-encoder.js';
 import { yieldToEventLoop } from './level-engine.js';
 
@@ -49,7 +50,9 @@ export async function lowerCompactionPriority(directory: string): Promise<void> 
   });
   const newThreads = (await listThreadIds()).filter((id) => !before.includes(id));
   if (newThreads.length !== 1)
-    throw new Error(`${newThreads.length} threads have come, and LevelDB's is one`);
+    throw new Error(
+      `cannot identify LevelDB's compaction thread: expected 1 new thread, found ${newThreads.length}`,
+    );
   setPriority(newThreads[0]!, LOW_PRIORITY);
 }
 
@@ -79,7 +82,10 @@ async function openDummyTables(directory: string): Promise<Database> {
   }
   const database = await open(directory);
   const keyCount = (await database.keys().all()).length;
-  if (keyCount !== DUMMY_TABLE_COUNT) throw new Error(`${keyCount} tables of ${DUMMY_TABLE_COUNT} are there`);
+  if (keyCount !== DUMMY_TABLE_COUNT)
+    throw new Error(
+      `the dummy LevelDB database has ${plural(keyCount, 'table')}, expected ${DUMMY_TABLE_COUNT}`,
+    );
   return database;
 }
 

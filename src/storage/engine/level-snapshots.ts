@@ -78,7 +78,7 @@ export class LevelSnapshots {
   }
 
   private get snapshot(): Snapshot {
-    if (this.isClosed) throw new Error('the engine is closed');
+    if (this.isClosed) throw new Error('the storage engine is closed');
     this.current ??= this.database.snapshot();
     return this.current;
   }

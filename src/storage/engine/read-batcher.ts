@@ -74,7 +74,10 @@ export class ReadBatcher {
     try {
       const keys = requests.length === 1 ? requests[0]!.keys : requests.flatMap((request) => request.keys);
       const rows = await this.read(keys);
-      invariant(rows.length === keys.length, 'a row for each key', { rows: rows.length, keys: keys.length });
+      invariant(rows.length === keys.length, 'batched read must return one value per key', {
+        rows: rows.length,
+        keys: keys.length,
+      });
       let at = 0;
       for (const { keys: requestKeys, resolve } of requests) {
         resolve(rows.slice(at, at + requestKeys.length));

@@ -121,7 +121,7 @@ export class ReadView {
 
   /** Adds a range to the view. All ranges must be added before the next write. Closing any iterator closes the view. */
   iterate({ from, to, isBackwards, keysOnly }: EngineRange): EngineIterator {
-    invariant(!isBackwards && !keysOnly, 'a view reads whole rows in ascending order');
+    invariant(!isBackwards && !keysOnly, 'a view does not support reverse or keys-only iteration');
     const unread = { from, to };
     this.unread.push(unread);
     return {
@@ -159,7 +159,9 @@ export class ReadView {
       this.undoBytes += undoKey.length + value.length;
     }
     if (this.undo.mayHold(this.undoBytes)) return rows;
-    this.end(new ViewExpired('the disk has no room for the old values of changed rows'));
+    this.end(
+      new ViewExpired('the view expired: not enough disk space to keep the old values of changed rows'),
+    );
     return [];
   }
 

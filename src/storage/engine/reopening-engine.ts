@@ -92,7 +92,7 @@ class ReopeningEngine implements Engine {
         } catch (error) {
           if (generation === this.generation) throw error;
         }
-        throw new EngineReopened('the engine was opened again under an iterator');
+        throw new EngineReopened('the storage engine was reopened during an iteration');
       },
       close: async () => {
         if (opened?.generation === this.generation) await opened.iterator.close();
@@ -174,7 +174,7 @@ class ReopeningEngine implements Engine {
   /** Resolves when the database takes writes again. */
   private async recover(generation: number, reason: unknown): Promise<void> {
     const { log } = this.deps.env;
-    log.warn('the engine found no room; its writes wait', { why: String(reason) });
+    log.warn('storage engine ran out of disk space; writes are blocked', { why: String(reason) });
     while (this.generation === generation) {
       await this.waitForSpace();
       if (this.closed) throw new DiskFull('closed while the disk was full');
@@ -184,7 +184,7 @@ class ReopeningEngine implements Engine {
       });
     }
     this.recovering = undefined;
-    log.info('the engine was opened again and goes on', {});
+    log.info('storage engine reopened; writes resumed', {});
   }
 
   private async waitForSpace(): Promise<void> {
@@ -213,7 +213,7 @@ class ReopeningEngine implements Engine {
     const found = await this.engine.get(lastSyncedWrite.key);
     const { value, valueBytes } = lastSyncedWrite;
     const matches = found?.length === valueBytes && (value === undefined || found?.equals(value) === true);
-    invariant(matches, 'the engine lost a batch that it had acknowledged as synced', {
+    invariant(matches, 'the storage engine lost a batch that it had acknowledged as synced', {
       key: lastSyncedWrite.key.toString('hex'),
     });
   }

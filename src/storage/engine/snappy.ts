@@ -60,7 +60,7 @@ class SnappyReader {
       assertValid(value <= DECOMPRESSED_BYTES_MAX);
       return value;
     }
-    throw new CorruptionError('a packed block without a length');
+    throw new CorruptionError('Snappy block has an invalid length prefix');
   }
 
   /** Little-endian. */
@@ -78,5 +78,5 @@ class SnappyReader {
 }
 
 function assertValid(isValid: boolean): asserts isValid {
-  if (!isValid) throw new CorruptionError('a packed block that does not unpack');
+  if (!isValid) throw new CorruptionError('Snappy block is corrupt');
 }

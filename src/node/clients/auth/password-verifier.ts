@@ -60,7 +60,7 @@ export class PasswordVerifier {
       const { running, waiting } = this;
       invariant(
         waiting.length === 0 || running === CONCURRENT_CHECKS_MAX,
-        'password checks wait although one may run',
+        'password checks are queued although the concurrency limit is not reached',
         { running, waiting: waiting.length },
       );
       const next = waiting.shift();

@@ -24,7 +24,7 @@ export function watchClientTls(config: TlsConfig, env: Env): ClientTls | undefin
   const { respTlsCertFile: certFile, respTlsKeyFile: keyFile } = config;
   if (certFile === undefined && keyFile === undefined) return undefined;
   if (certFile === undefined || keyFile === undefined)
-    throw new Error('resp-tls-cert-file and resp-tls-key-file go together: set both or none');
+    throw new Error('resp-tls-cert-file and resp-tls-key-file must be set together');
   let certificate = readCertificate(certFile, keyFile);
   const read = async (file: string): Promise<Buffer> => Buffer.from(decodeText(await readFile(file)));
   const stop = pollFile(env, 'keeping the previous client TLS certificate', certFile, async () => {

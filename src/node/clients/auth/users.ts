@@ -67,18 +67,18 @@ export class Users implements UsersView {
 
   async change(name: string, edit: (before: UserInfo | undefined) => UserInfo | undefined): Promise<void> {
     const { placement } = this.deps;
-    if (placement === undefined) throw new CommandError('ERR nothing was changed: the node is starting');
+    if (placement === undefined) throw new CommandError('ERR the node is starting; nothing was changed');
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       const before = this.all.get(name);
       const after = edit(before);
       if (before === after) return;
       const result = await placement.changeUser({ name, before, after }).catch((cause: Error) => {
-        throw new CommandError(`ERR the placement manager says: ${cause.message}`);
+        throw new CommandError(`ERR placement manager request failed: ${cause.message}`);
       });
       await this.waitForEpoch(result.epoch);
       if (result.isDone) return;
     }
-    throw new CommandError('ERR nothing was changed: others change this user all the time');
+    throw new CommandError('ERR too many concurrent changes to this user; nothing was changed');
   }
 
   /** To be called when a new topology has arrived: resumes the changes that wait for it, and closes the connections of deleted users. */
@@ -99,7 +99,9 @@ export class Users implements UsersView {
       const check = (): void => {
         if (this.deps.topology().epoch >= epoch) end(resolve);
       };
-      const timeoutError = new CommandError('ERR it is changed, and this node has not heard of it yet');
+      const timeoutError = new CommandError(
+        'ERR the user was changed, but this node has not received the update yet',
+      );
       const timer = this.deps.router!.env.after(TOPOLOGY_TIMEOUT_MS, () => end(() => reject(timeoutError)));
       this.topologyWaiters.add(check);
     });

@@ -204,7 +204,7 @@ export class BlockedCall implements BlockedCallHandle {
     outcome: RouteOutcome,
     leader?: Leadership,
   ): void {
-    invariant(this.inFlight === part, 'a blocked call has two requests under way', {
+    invariant(this.inFlight === part, 'blocked call has two requests in flight', {
       groupId: part.groupId,
       part: part.number,
     });

@@ -84,7 +84,9 @@ export class ExpiryWindow {
     unwritten: Iterable<ExpiryEntry>,
   ): void {
     const from = this.horizonEntry;
-    invariant(from !== undefined, 'expiries are loaded behind the last', { part: part.length });
+    invariant(from !== undefined, 'expiry window was extended although it is already complete', {
+      part: part.length,
+    });
     this.horizonEntry = next;
     this.sortedEntries = [...this.sortedEntries.slice(this.at), ...part];
     this.at = 0;

@@ -33,7 +33,7 @@ export class DirtyRecords {
   put(cached: CachedRecord, previous: CachedRecord | undefined): void {
     const cachedRecords = this.getOrCreateBucket(hashSlotOf(cached) >>> BUCKET_BITS);
     if (cached.dirtyIndex !== undefined)
-      invariant(false, 'a version of a record is added twice', { name: cached.name });
+      invariant(false, 'record version was added to the dirty set twice', { name: cached.name });
     const at = previous?.dirtyIndex;
     this.bytes += cachedBytes(cached);
     if (at !== undefined && cachedRecords[at] === previous) {

@@ -251,7 +251,7 @@ class Pins {
   unpinAll(owner: object): void {
     for (const name of this.byOwner.get(owner)?.names ?? []) {
       const remaining = (this.pinCounts.get(name) ?? 0) - 1;
-      if (remaining < 0) invariant(false, 'a name is unpinned twice', { name });
+      if (remaining < 0) invariant(false, 'buffer pool entry was unpinned twice', { name });
       if (remaining === 0) this.pinCounts.delete(name);
       else this.pinCounts.set(name, remaining);
     }

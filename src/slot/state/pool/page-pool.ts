@@ -119,7 +119,7 @@ export class PagePool {
     const cached = this.pageTables.get(generation.name)?.pages.get(page);
     if (cached === undefined) return undefined;
     // Checked first: building the message costs more than all the rest.
-    if (cached.content === undefined) invariant(false, 'a freed page is read', { ...generation, page });
+    if (cached.content === undefined) invariant(false, 'read of a freed page', { ...generation, page });
     cached.wasRecentlyUsed = true;
     return cached.content;
   }
@@ -182,7 +182,7 @@ export class PagePool {
   }
 
   freeze(): FrozenPages {
-    invariant(this.frozen === undefined, 'pages are frozen over others that are not written');
+    invariant(this.frozen === undefined, 'pages were frozen before the previously frozen pages were written');
     const pageTables = new Map<string, FrozenPageTable>();
     for (const pageTable of this.dirtyPageTables) {
       pageTables.set(pageTable.generation.name, {
@@ -248,7 +248,7 @@ export class PagePool {
       if (bytes === undefined && retirements !== this.retirements) return;
       if (bytes === undefined && !isSparse(page))
         throw new CorruptionError(
-          `engine: page ${page} of generation ${generation.name} of state ${stateId} is nowhere`,
+          `engine: page ${page} of generation ${generation.name} in state ${stateId} is missing`,
         );
       const pageTable = this.getOrCreatePageTable(generation);
       if (pageTable.pages.has(page)) return;
@@ -341,7 +341,7 @@ export class PagePool {
 
   private drop(pageTable: PageTable, page: PageNumber, cached: CachedPage): void {
     if (pageTable.dirty.get(page) === cached)
-      invariant(false, 'a page is dropped that is not written', { ...pageTable.generation, page });
+      invariant(false, 'dropped a dirty page from the buffer pool', { ...pageTable.generation, page });
     pageTable.pages.delete(page);
     pageTable.bytes -= cached.bytes;
     this.bytes -= cached.bytes;

@@ -213,7 +213,11 @@ export class ScanIndexBlock {
 
   private removeBytes(at: number, end: number): void {
     if (end > this.usedBytes)
-      invariant(false, 'a name ends behind its block', { at, end, usedBytes: this.usedBytes });
+      invariant(false, 'scan index row extends past the end of its block', {
+        at,
+        end,
+        usedBytes: this.usedBytes,
+      });
     this.bytes.copyWithin(at, end, this.usedBytes);
     this.usedBytes -= end - at;
   }

@@ -92,7 +92,7 @@ function decodeForm(form: number, input: ByteReader, kind: BodyKind): Body {
     ];
     return { form: 'expiring', members, expiries, byExpiry, fieldExpiry };
   }
-  if (form !== INLINE) throw new FormatError(`body form ${form}`);
+  if (form !== INLINE) throw new FormatError(`unknown value body encoding ${form}`);
   if (kind === 'list') {
     const items = decodeList(input, () => input.latin1());
     return { form: 'items', list: { items, bytes: items.reduce((sum, item) => sum + item.length, 0) } };
@@ -147,7 +147,7 @@ export function decodeLongString(input: ByteReader): LongString {
   const bytes = input.varint();
   const chunkBytes = input.varint();
   input.end();
-  if (chunkBytes === 0) throw new FormatError('pages of no bytes');
+  if (chunkBytes === 0) throw new FormatError('long string has a page size of 0');
   return { form: 'chunks', generation, bytes, chunkBytes };
 }
 

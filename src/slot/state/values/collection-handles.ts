@@ -95,7 +95,7 @@ function collectionAt(
   if (record === undefined) return undefined;
   // Handlers check the kind first. If one doesn't, that fails the command and not the process.
   if (record.kind === 'string' || 'head' in record || !kinds.includes(record.kind)) {
-    throw new Error(`a door to a ${kinds} opened on a ${record.kind}`);
+    throw new Error(`cannot open a ${kinds} handle on a value of type ${record.kind}`);
   }
   return record;
 }

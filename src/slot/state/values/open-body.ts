@@ -94,7 +94,7 @@ class OpenTrees<Tree extends InlineTree | PagedTree> implements OpenBody {
 
   get items(): EditableItems {
     const [list] = this.trees;
-    invariant(list instanceof InlineList || list instanceof PagedItems, 'not a list');
+    invariant(list instanceof InlineList || list instanceof PagedItems, 'value body is not a list');
     return list;
   }
 
@@ -102,7 +102,7 @@ class OpenTrees<Tree extends InlineTree | PagedTree> implements OpenBody {
     const tree = this.trees[at];
     invariant(
       tree !== undefined && !(tree instanceof InlineList || tree instanceof PagedItems),
-      'no such tree',
+      'value body does not have the requested tree',
     );
     return tree;
   }
@@ -201,7 +201,7 @@ function inlineBody(
   fieldExpiry: FieldExpirySummary | undefined,
 ): InlineBody {
   if (first instanceof InlineList) return { form: 'items', list: first.root };
-  invariant(first instanceof InlineOrdered, 'no members');
+  invariant(first instanceof InlineOrdered, 'value body has no member tree');
   const members = first.root;
   if (second instanceof InlineOrdered && third instanceof InlineOrdered && fieldExpiry !== undefined) {
     return { form: 'expiring', members, expiries: second.root, byExpiry: third.root, fieldExpiry };

@@ -50,7 +50,7 @@ function recordAt(deps: ReadHandleDeps, key: Buffer, kind: ModuleKind): BytesRec
   if (record === undefined) return undefined;
   // Handlers check the kind first. If one doesn't, that fails the command and not the process.
   if (record.kind !== kind || !('bytes' in record))
-    throw new Error(`a handle to a ${kind} opened on a ${record.kind}`);
+    throw new Error(`cannot open a ${kind} handle on a value of type ${record.kind}`);
   return record;
 }
 
@@ -218,7 +218,7 @@ function startGeneration(deps: PageWriter, key: Buffer): Generation {
 
 function pageAt(deps: PageReader, { generation }: LongString, page: PageNumber): LeafPage {
   const content = deps.readPage({ generation, page });
-  if (content.kind !== 'leaf') throw new Error(`page ${page} is no piece of a run of bytes`);
+  if (content.kind !== 'leaf') throw new Error(`page ${page} is not a leaf page of a byte array`);
   return content;
 }
 

@@ -38,7 +38,7 @@ function recordAt(deps: ReadHandleDeps, key: Buffer, kind: RowsKind): RowsRecord
   // Handlers check the kind first. If one doesn't, that fails the command and not the process.
   if (record === undefined) return undefined;
   if (record.kind !== kind || !('head' in record) || 'bytes' in record)
-    throw new Error(`a handle to a ${kind} opened on a ${record.kind}`);
+    throw new Error(`cannot open a ${kind} handle on a value of type ${record.kind}`);
   return record;
 }
 
@@ -94,7 +94,7 @@ class StreamEditor implements EditableStream {
   ): Result {
     const record = recordAt(this.deps, this.key, this.kind);
     const head = newHead === undefined ? record?.head : toLatin1(newHead);
-    invariant(head !== undefined, 'rows without a head');
+    invariant(head !== undefined, 'cannot write rows to a value that has no header');
     const before = (startEmpty ? undefined : record?.body) ?? emptyBody('stream');
     const open = openToEdit(before, false, this.deps);
     const result = change(open.members);

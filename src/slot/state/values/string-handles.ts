@@ -59,7 +59,7 @@ function stringAt(deps: ReadHandleDeps, key: Buffer): StringRecord | undefined {
   const record = deps.get(key);
   // Handlers check the kind first. If one doesn't, that fails the command and not the process.
   if (record !== undefined && record.kind !== 'string')
-    throw new Error(`a door to a string opened on a ${record.kind}`);
+    throw new Error(`cannot open a string handle on a value of type ${record.kind}`);
   return record;
 }
 
@@ -177,7 +177,7 @@ function chunkToPage(chunk: Buffer): TreePage {
 
 function chunkAt(deps: PageReader, generation: Generation, page: PageNumber): Buffer {
   const content = deps.readPage({ generation, page });
-  if (content.kind !== 'leaf') throw new Error(`page ${page} is no piece of a string`);
+  if (content.kind !== 'leaf') throw new Error(`page ${page} is not a leaf page of a string`);
   return concatenatedBytes(content.strings);
 }
 
